@@ -1,4 +1,5 @@
-"""hello.py — the worker of hello.c without libbrood: a line of JSON for each message on BROOD_CHANNEL_FD."""
+"""hello.py — the worker of hello.c without libbrood: a line of JSON for each message on
+BROOD_CHANNEL_FD."""
 
 import json
 import os

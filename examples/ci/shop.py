@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Stands in for your program: `shop.py migrate`, or `shop.py PORT`, which answers with its version."""
+"""Stands in for your program: `shop.py migrate`, or `shop.py PORT`, which answers with its
+version."""
 
 import http.server
 import pathlib

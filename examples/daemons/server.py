@@ -1,4 +1,5 @@
-"""The service of python.yaml. It answers with the file `greeting`, reads that again on SIGHUP, and finishes its requests on SIGTERM."""
+"""The service of python.yaml. It answers with the file `greeting`, reads that again on SIGHUP, and
+finishes its requests on SIGTERM."""
 
 import http.server
 import os

@@ -57,7 +57,8 @@ def note_machine():
     """Prints the load, because figures from a busy machine are worth little."""
     load = os.getloadavg()
     note(
-        f"machine: {os.cpu_count()} processors, load {load[0]:.2f} {load[1]:.2f}, {busy_share():.0%} busy before this begins"
+        f"machine: {os.cpu_count()} processors, load {load[0]:.2f} {load[1]:.2f}, "
+        f"{busy_share():.0%} busy before this begins"
     )
 
 
@@ -66,14 +67,14 @@ def median(values):
 
 
 class Table:
-    """Collects several values per cell; prints one combined figure for each cell, then the table."""
+    """Collects several values per cell; prints one combined figure for each cell, then the
+    table."""
 
     def __init__(self, title, columns):
-        self.title, self.columns, self.rows = (
-            title,
-            columns,
-            {},
-        )  # columns: name → (unit, how several values become one)
+        # columns: name → (unit, how several values become one)
+        self.title = title
+        self.columns = columns
+        self.rows = {}
 
     def add(self, row, **values):
         cells = self.rows.setdefault(row, {})
@@ -143,8 +144,8 @@ def cluster_ask(address, method, path, body=None, timeout=10):
 
 
 class Bench:
-    """What a group gets. `options.build` is measured with the programs of `options.tools`. Peers and bounds are left out
-    while the `former` build has its turn."""
+    """What a group gets. `options.build` is measured with the programs of `options.tools`. Peers
+    and bounds are left out while the `former` build has its turn."""
 
     def __init__(self, options, former=False):
         self.options, self.former = options, former

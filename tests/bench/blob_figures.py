@@ -1,4 +1,5 @@
-"""A blob of 100 MiB: its way to the servers and to three nodes, beside curl; and what memory and writes feel of it."""
+"""A blob of 100 MiB: its way to the servers and to three nodes, beside curl; and what memory and
+writes feel of it."""
 
 import os
 import re

@@ -1,5 +1,6 @@
-"""From kill -9 of a child to the first instruction of its successor, and until the API tells of it. Nothing here runs
-between the kill and the answer: a poller would take one of the processors that it measures."""
+"""From kill -9 of a child to the first instruction of its successor, and until the API tells of it.
+Nothing here runs between the kill and the answer: a poller would take one of the processors that it
+measures."""
 
 import contextlib
 import http.client
@@ -17,7 +18,8 @@ from spawns import own_cgroup, spawns
 
 AT_ONCE = {"backoff": {"initial_ms": 0}, "restart_limit": {"max": 1000, "within_ms": 1000}}
 PAUSE_S = 0.04  # before each kill
-# A service that takes a quarter of a second to start. So at each kill about five others want a processor.
+# A service that takes a quarter of a second to start. So at each kill about five others want a
+# processor.
 PYTHON = [
     sys.executable,
     "-Ic",
@@ -117,11 +119,13 @@ def measure(bench, title, count, rounds, *options):
 
 @group
 def crash_figures(bench):
-    """One small program on an idle machine, beside a parent that only waits, clones and executes."""
+    """One small program on an idle machine, beside a parent that only waits, clones and
+    executes."""
     measure(bench, "crash", 1, 200, "beat=0")
 
 
 @group
 def busy_crash_figures(bench):
-    """Eight Python programs that are killed one after the other, while their starts keep two processors busy."""
+    """Eight Python programs that are killed one after the other, while their starts keep two
+    processors busy."""
     measure(bench, "busy_crash", 8, 15, "--", *PYTHON)

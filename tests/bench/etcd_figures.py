@@ -10,8 +10,9 @@ from bench import cluster_ask, group, note, say
 from harness import Failure
 from servers import Etcd, Servers
 
-# A PutRequest in protobuf: a key, and a value of 150 bytes as in etcd-put.lua. h2load repeats one body, so etcd has one key
-# to find where brood has 10,000. It logs and stores a new revision for each put all the same.
+# A PutRequest in protobuf: a key, and a value of 150 bytes as in etcd-put.lua. h2load repeats one
+# body, so etcd has one key to find where brood has 10,000. It logs and stores a new revision for
+# each put all the same.
 PUT_REQUEST = b"\x0a\x06k00001" + b"\x12\x96\x01" + b"x" * 150
 
 
@@ -19,9 +20,8 @@ def grpc_rate(bench, etcd, connections, streams):
     """Puts a second, with `streams` at a time on each connection."""
     leader, body = etcd.address(etcd.leader()), os.path.join(etcd.directory, "put.grpc")
     with open(body, "wb") as file:
-        file.write(
-            struct.pack(">?I", False, len(PUT_REQUEST)) + PUT_REQUEST
-        )  # not compressed; its size
+        # Not compressed; its size.
+        file.write(struct.pack(">?I", False, len(PUT_REQUEST)) + PUT_REQUEST)
 
     def revision():
         return int(
@@ -57,7 +57,8 @@ def grpc_rate(bench, etcd, connections, streams):
 
 @group
 def etcd_figures(bench):
-    """Three servers of each kind take turns. gRPC can also share one connection among all writers, which HTTP/1.1 cannot."""
+    """Three servers of each kind take turns. gRPC can also share one connection among all writers,
+    which HTTP/1.1 cannot."""
     if bench.former:
         return
     if not shutil.which("etcd") or not shutil.which("h2load"):

@@ -1,4 +1,5 @@
-"""From the end of a leader to the next write that is acknowledged: brood's, beside etcd's, in turn."""
+"""From the end of a leader to the next write that is acknowledged: brood's, beside etcd's, in
+turn."""
 
 import contextlib
 import ctypes
@@ -20,7 +21,8 @@ SLOW_KILLS_AT_ONCE = 2  # of etcd at its defaults, where each takes seconds
 
 @contextlib.contextmanager
 def own_network():
-    """Yields whether packets can be dropped meanwhile: in a network namespace of this thread's own."""
+    """Yields whether packets can be dropped meanwhile: in a network namespace of this thread's
+    own."""
     with open("/proc/thread-self/ns/net", "rb") as former:
         isolated = bool(shutil.which("nft")) and isolate()
         try:
@@ -82,8 +84,8 @@ def ended(server, signal_number):
 
 
 def kill_leader(bench, members, dice, signal_number):
-    """Milliseconds until a write is acknowledged; None when none was within 20 s. A new write is tried every 5 ms, at the two others
-    in turn, whatever has become of those before."""
+    """Milliseconds until a write is acknowledged; None when none was within 20 s. A new write is
+    tried every 5 ms, at the two others in turn, whatever has become of those before."""
     time.sleep(SETTLE_S + dice.random() * 0.1)  # at any moment between two heartbeats
     leader = members.leader()
     others = [members.address(number) for number in members.numbers() if number != leader]
@@ -107,7 +109,8 @@ def kill_leader(bench, members, dice, signal_number):
 
 
 def shut_leader_down(bench, members):
-    """The longest that one of 1,000 writes a second takes meanwhile, in milliseconds with its retries; None when one failed."""
+    """The longest that one of 1,000 writes a second takes meanwhile, in milliseconds with its
+    retries; None when one failed."""
     leader = members.server(members.leader())
     time.sleep(SETTLE_S)
     writers = Load(

@@ -1,5 +1,5 @@
-"""Three servers under thousands of simulated agents, readers and dashboards. These share one Python thread, and the processors
-with the servers."""
+"""Three servers under thousands of simulated agents, readers and dashboards. These share one Python
+thread, and the processors with the servers."""
 
 import contextlib
 import gc
@@ -93,7 +93,8 @@ def spent_ms(cluster):
 
 
 def place(fleet, count):
-    """The seconds until all of `count` children have reached their agents. Waits for their reports too."""
+    """The seconds until all of `count` children have reached their agents. Waits for their reports
+    too."""
 
     async def apply_all():
         client = fleet.client()
@@ -119,7 +120,8 @@ def place(fleet, count):
 
 
 def say_rest(name, cluster, seconds):
-    """The median of three periods. At rest a snapshot is taken once in minutes, but the first is due about when all is placed."""
+    """The median of three periods. At rest a snapshot is taken once in minutes, but the first is
+    due about when all is placed."""
 
     def period():
         before = spent_ms(cluster)
@@ -160,7 +162,8 @@ def say_errors(name, fleet):
 
 @group
 def fleet_figures(bench):
-    """1,000 nodes with 10 children each: at rest, and from a PUT to its agent. Then `watched` by 1,000 readers and 200 dashboards."""
+    """1,000 nodes with 10 children each: at rest, and from a PUT to its agent. Then `watched` by
+    1,000 readers and 200 dashboards."""
     with fleet_of(bench, 1000) as (cluster, fleet):
         place(fleet, 10000)
         say_rest("fleet", cluster, 5)  # one long poll of each agent
@@ -179,7 +182,8 @@ def fleet_figures(bench):
 
 @group
 def placing_figures(bench):
-    """100,000 children on 1,000 nodes, in manifests of 1,000. A server remembers its longest turn for 10 to 20 s."""
+    """100,000 children on 1,000 nodes, in manifests of 1,000. A server remembers its longest turn
+    for 10 to 20 s."""
     with fleet_of(bench, 1000) as (cluster, fleet):
         count = min(CHILDREN, 10000) if fleet.early_build else CHILDREN  # it would take minutes
         note(f"{count} children")
@@ -204,7 +208,8 @@ def placing_figures(bench):
 
 @group
 def large_fleet_figures(bench):
-    """3,000 nodes with 10 children each; at last their leader is killed. It needs a hard limit of 20,000 descriptors."""
+    """3,000 nodes with 10 children each; at last their leader is killed. It needs a hard limit of
+    20,000 descriptors."""
     if bench.former:
         return
     with fleet_of(bench, 3000) as (cluster, fleet):

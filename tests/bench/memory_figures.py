@@ -10,7 +10,8 @@ REST_S = 1.5
 
 
 def anonymous_kib(pid):
-    """Heap, stacks and relocated data. Unlike PSS it does not depend on who else maps the libraries."""
+    """Heap, stacks and relocated data. Unlike PSS it does not depend on who else maps the
+    libraries."""
     with open(f"/proc/{pid}/smaps_rollup", encoding="ascii") as file:
         return next(int(line.split()[1]) for line in file if line.startswith("Anonymous:"))
 

@@ -1,4 +1,5 @@
-"""Writes: a steady stream of them, what the servers' secret and TLS cost, and servers that come and go meanwhile."""
+"""Writes: a steady stream of them, what the servers' secret and TLS cost, and servers that come and
+go meanwhile."""
 
 import subprocess
 import time
@@ -59,7 +60,8 @@ def steady_figures(bench):
 
 @group
 def transport_figures(bench):
-    """Write throughput with plain connections between the servers, with a secret, and with TLS; in turn, in one run."""
+    """Write throughput with plain connections between the servers, with a secret, and with TLS; in
+    turn, in one run."""
     columns = dict(STREAM, processor=("us a write", median))
     table = Table("transport", columns)
     for repeat in range(bench.options.repeats):
@@ -144,7 +146,8 @@ def gaps_within(gaps, begin, end):
 
 @group
 def membership_figures(bench):
-    """Servers join, are replaced and leave under a steady stream of writes: the longest time without an acknowledgement at each step."""
+    """Servers join, are replaced and leave under a steady stream of writes: the longest time
+    without an acknowledgement at each step."""
     table = Table(
         "membership",
         {"took": ("s", median), "longest_gap": ("ms", max), "gaps_over_20_ms": ("gaps", sum)},
@@ -230,7 +233,8 @@ def hand_over(servers):
 
 @named_only
 def election_figures(bench):
-    """Elections that nobody caused, under 64 writers on all processors, at each setting of election and heartbeat."""
+    """Elections that nobody caused, under 64 writers on all processors, at each setting of election
+    and heartbeat."""
     table = Table(
         "elections",
         {

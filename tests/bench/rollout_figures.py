@@ -42,7 +42,8 @@ def measure_writes(cluster, name, method, path, bodies):
 
 
 def measure_one_change(cluster):
-    """The children are stopped, so that the deployment has nothing to watch in the others, as when they run well."""
+    """The children are stopped, so that the deployment has nothing to watch in the others, as when
+    they run well."""
     others = [spec(number, 0) for number in range(1, 1000)]
     for step in cluster.apply([spec(0, 0), *others])["plan"]:
         cluster.api("POST", f"/v1/children/{step['name']}/stop", status=(200, 202))
@@ -91,7 +92,8 @@ def measure_entries(cluster):
 
 
 class ShortLog(Cluster):
-    """The log in memory, up to 32 MiB after so many writes with or without generations, would hide what they take."""
+    """The log in memory, up to 32 MiB after so many writes with or without generations, would hide
+    what they take."""
 
     def new_server(self, number):
         server = super().new_server(number)
@@ -100,7 +102,8 @@ class ShortLog(Cluster):
 
 
 def measure_generations(cluster):
-    """The snapshot's size is the state alone. The resident size also has what the allocator keeps of the writes."""
+    """The snapshot's size is the state alone. The resident size also has what the allocator keeps
+    of the writes."""
     server = cluster.server(1)
     for release in range(21):
         for start in range(0, 10000, 1000):
@@ -131,7 +134,8 @@ def measure_generations(cluster):
 
 @group
 def rollout_figures(bench):
-    """An apply that changes one child of 1000, beside a PUT; log entries of a rollout; memory for 20 generations of 10000 specs."""
+    """An apply that changes one child of 1000, beside a PUT; log entries of a rollout; memory for
+    20 generations of 10000 specs."""
     for kind, servers, agents, measure in (
         (Cluster, 3, 0, measure_one_change),
         (Cluster, 1, 1, measure_entries),

@@ -1,4 +1,5 @@
-"""The clusters whose writes and elections are measured: brood's servers with any options, and etcd's with the same methods."""
+"""The clusters whose writes and elections are measured: brood's servers with any options, and
+etcd's with the same methods."""
 
 import base64
 import os
@@ -14,7 +15,8 @@ from programs import Program
 
 
 class Members(Cluster):
-    """Three servers at first; others may join and leave. They share the load generator's session, and so its scheduling group."""
+    """Three servers at first; others may join and leave. They share the load generator's session,
+    and so its scheduling group."""
 
     def __init__(self, bench, flags):
         super().__init__(bench.options, bench.directory(), free_port())
@@ -39,9 +41,9 @@ class Servers(Members):
             if election_ms
             else [],
         )
-        self.peers, self.credentials = peers, Credentials(
-            self.directory, range(1, 7)
-        )  # also for three that join
+        # Also for three that join.
+        self.peers = peers
+        self.credentials = Credentials(self.directory, range(1, 7))
         self.help = subprocess.check_output([self.brood, "server", "--help"], text=True)
 
     def new_server(self, number):

@@ -77,7 +77,8 @@ def restore(bench, file):
 
 @group
 def snapshot_figures(bench):
-    """100,000 children, 1,000 writes a second: without a snapshot, and while one after the other is saved."""
+    """100,000 children, 1,000 writes a second: without a snapshot, and while one after the other is
+    saved."""
     servers = Servers(bench)
     file = os.path.join(bench.directory(), "kept")
     try:

@@ -10,7 +10,8 @@ from spawns import own_cgroup, spawns
 
 COUNT = 1000
 COMMAND = ["/bin/sleep", "100000"]
-# With the default LANG, sleep makes 111 system calls instead of 37 to load its locale; that is not brood's time.
+# With the default LANG, sleep makes 111 system calls instead of 37 to load its locale; that is not
+# brood's time.
 ENVIRONMENT = {"LANG": "C"}
 
 
@@ -34,9 +35,8 @@ def start_all(cluster, label):
         "children": [{"name": "many", "count": COUNT, "command": COMMAND, "env": ENVIRONMENT}]
     }
     answer = cluster.request("POST", "/v1/apply", manifest, server=leader)
-    applied = (
-        time.monotonic() - began
-    )  # with its last byte; to parse it would take Python 2 to 14 ms among the busy servers
+    # With its last byte; to parse it would take Python 2 to 14 ms among the busy servers.
+    applied = time.monotonic() - began
     expect(answer.status == 200, f"the apply: {answer}")
     # To list the children again and again would take a sixth of the processor time.
     all_run = re.compile(rf'^brood_children{{state="running"}} {COUNT}$', re.M)

@@ -20,7 +20,8 @@ def spent_ms(cluster):
 
 
 def steady_load(name, bench, cluster, connections, path, *options):
-    """Counts the leader's successful answers once the connections stand. wrk's own figure includes their handshakes."""
+    """Counts the leader's successful answers once the connections stand. wrk's own figure includes
+    their handshakes."""
     leader = cluster.wait_leader()
 
     def look():
@@ -77,7 +78,8 @@ def agents_at_rest(kind, cluster):
             else None
         )
 
-    # Its one thread needs some 15 ms for the handshakes of an agent. Any faster, and it would miss its own renewals.
+    # Its one thread needs some 15 ms for the handshakes of an agent. Any faster, and it would miss
+    # its own renewals.
     fleet = Fleet(cluster, NODES, context_of, start_s=NODES * 0.03 if kind == "tls" else 2)
     try:
         wait_until(

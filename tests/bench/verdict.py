@@ -31,8 +31,9 @@ def short(value):
 
 
 def compare(now, former):
-    """Better or worse only if each run of one build beats each run of the other. Of two equal builds, one is still called worse
-    in 1 of 20 figures with three runs, and in 1 of 252 with five; with one run it would be every other figure.
+    """Better or worse only if each run of one build beats each run of the other. Of two equal
+    builds, one is still called worse in 1 of 20 figures with three runs, and in 1 of 252 with five;
+    with one run it would be every other figure.
 
     >>> [compare(Figure(unit, [1, 2, 2]), Figure(unit, other))
     ...  for unit, other in (("ms", [3, 4, 4]), ("1/s", [3, 4, 4]), ("ms", [2, 4, 4]), ("ms", [3, 4]))]

@@ -1,5 +1,5 @@
-"""Coroutines on epoll, and an HTTP/1.1 client for them. With asyncio, a thousand simulated agents took as much processor time as
-their three servers, and missed their own deadlines."""
+"""Coroutines on epoll, and an HTTP/1.1 client for them. With asyncio, a thousand simulated agents
+took as much processor time as their three servers, and missed their own deadlines."""
 
 import collections
 import heapq
@@ -49,7 +49,8 @@ class Loop:
                 pass
 
     def run(self):
-        """Until `ended` is set. What has arrived is read before timers fire, so that this thread's delay is no server's failure."""
+        """Until `ended` is set. What has arrived is read before timers fire, so that this thread's
+        delay is no server's failure."""
         try:
             while not self.ended:
                 now = monotonic()
@@ -124,15 +125,14 @@ class Connection:
 
 
 class Client:
-    """Keeps its connections, and opens another when all are busy, as libcurl does. Failures are appended to `errors`."""
+    """Keeps its connections, and opens another when all are busy, as libcurl does. Failures are
+    appended to `errors`."""
 
     def __init__(self, loop, errors, context=None):
-        self.loop, self.errors, self.context, self.idle = (
-            loop,
-            errors,
-            context,
-            collections.defaultdict(list),
-        )
+        self.loop = loop
+        self.errors = errors
+        self.context = context
+        self.idle = collections.defaultdict(list)
 
     def send(self, address, method, path, body="", on_bytes=None):
         """Returns the connection, for `finish`. `on_bytes` gets a stream of events as it comes."""
@@ -140,13 +140,11 @@ class Client:
         while idle and idle[-1].socket.fileno() < 0:
             idle.pop()
         call = idle.pop() if idle else Connection(self.loop, address, self.context)
-        call.waiter, call.path, call.sent, call.response, call.on_bytes = (
-            self.loop.current,
-            path,
-            monotonic(),
-            None,
-            on_bytes,
-        )
+        call.waiter = self.loop.current
+        call.path = path
+        call.sent = monotonic()
+        call.response = None
+        call.on_bytes = on_bytes
         call.output = (
             f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n"
             f"Accept: {'text/event-stream' if on_bytes else 'application/json'}\r\n"

@@ -1,4 +1,5 @@
-"""A closed cluster: TLS on every port, tokens, and agents that join with their certificates. `@scenario(closed=True)` gets one."""
+"""A closed cluster: TLS on every port, tokens, and agents that join with their certificates.
+`@scenario(closed=True)` gets one."""
 
 import os
 import secrets
@@ -29,7 +30,8 @@ class Authority:
         return ["--tls-ca", self.ca, "--tls-cert", certificate, "--tls-key", key]
 
     def context(self, *files):
-        """For a client that trusts this CA, and presents the certificate and key in `files`, if any."""
+        """For a client that trusts this CA, and presents the certificate and key in `files`, if
+        any."""
         context = ssl.create_default_context(cafile=self.ca)
         context.verify_flags |= ssl.VERIFY_X509_STRICT
         if files:
@@ -38,16 +40,16 @@ class Authority:
 
 
 class ClosedCluster(Cluster):
-    """Requests and `run` carry `token`, an admin's; `headers={"Authorization": None}` leaves it out. `environment` has the
-    variables for other commands. Nothing restarts a program that ends."""
+    """Requests and `run` carry `token`, an admin's; `headers={"Authorization": None}` leaves it
+    out. `environment` has the variables for other commands. Nothing restarts a program that
+    ends."""
 
     def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None):
         super().__init__(tools, directory, port, servers, agents)
         self.lease_ms = lease_ms or int(3000 * self.slow)
         self.authority = Authority(self.brood, os.path.join(directory, "tls"))
-        self.token, self.token_file = secrets.token_hex(32), os.path.join(
-            self.authority.directory, "admin.token"
-        )
+        self.token = secrets.token_hex(32)
+        self.token_file = os.path.join(self.authority.directory, "admin.token")
         with open(
             os.open(self.token_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii"
         ) as file:

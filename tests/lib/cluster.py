@@ -1,4 +1,5 @@
-"""A real cluster in a directory of its own: starting, awaiting and stopping it, its API, and what its children recorded."""
+"""A real cluster in a directory of its own: starting, awaiting and stopping it, its API, and what
+its children recorded."""
 
 import http.client
 import json
@@ -25,19 +26,18 @@ from programs import UNREACHABLE, Agent, Program, Server, connect, send_request,
 
 
 class Cluster:
-    """Servers and agents, each a child of this process. `tools` has `build`, the build directory, and `slow`, the factor by which
-    all time limits are stretched. A subclass adjusts its programs in `new_server` and `new_agent`.
+    """Servers and agents, each a child of this process. `tools` has `build`, the build directory,
+    and `slow`, the factor by which all time limits are stretched. A subclass adjusts its programs
+    in `new_server` and `new_agent`.
     """
 
     def __init__(self, tools, directory, port, servers=3, agents=0):
         self.build, self.slow = tools.build, tools.slow
-        self.brood, self.witness = os.path.join(self.build, "brood"), os.path.join(
-            self.build, "tests/system/e2e/witness"
-        )
+        self.brood = os.path.join(self.build, "brood")
+        self.witness = os.path.join(self.build, "tests/system/e2e/witness")
         self.directory, self.port = directory, port
-        self.data, self.witness_dir = os.path.join(directory, "data"), os.path.join(
-            directory, "witness"
-        )
+        self.data = os.path.join(directory, "data")
+        self.witness_dir = os.path.join(directory, "witness")
         self.server_count, self.agent_count = servers, agents
         self.programs = {}  # by name, in the order of starting
         self.may_overlap = set()  # names whose partition policy allows two processes at once
@@ -47,7 +47,8 @@ class Cluster:
         os.makedirs(self.witness_dir, exist_ok=True)
 
     def install(self, build):
-        """Runs copies of `build`'s programs from now on. Earlier copies are replaced by rename, as a package manager does."""
+        """Runs copies of `build`'s programs from now on. Earlier copies are replaced by rename, as
+        a package manager does."""
         self.brood = os.path.join(self.directory, "bin", "brood")
         place = os.path.dirname(self.brood)
         os.makedirs(place, exist_ok=True)
@@ -82,7 +83,8 @@ class Cluster:
         self.wait_ready(seconds)
 
     def ready(self):
-        """Whether all servers serve and all nodes are ready. May raise what `wait_until` counts as not yet."""
+        """Whether all servers serve and all nodes are ready. May raise what `wait_until` counts as
+        not yet."""
         for number in self.numbers():
             response = fetch(self.address(number), "GET", "/readyz", timeout=2)
             expect(response.status == 200, f"server {number} is not ready: {response}")
@@ -101,7 +103,8 @@ class Cluster:
                 program.end(signal_number)
         except subprocess.TimeoutExpired as error:
             raise Failure(
-                f"{program.name} did not end within {error.timeout:.0f} s after {signal_number.name}"
+                f"{program.name} did not end within {error.timeout:.0f} s after "
+                f"{signal_number.name}"
             ) from None
         finally:
             left = processes_of(self.directory)
@@ -124,7 +127,8 @@ class Cluster:
         ]
 
     def pid(self, unit):
-        """From the pid file of a unit such as server-1, agent-n1 or warden-n1; None while it does not run."""
+        """From the pid file of a unit such as server-1, agent-n1 or warden-n1; None while it does
+        not run."""
         try:
             with open(os.path.join(self.data, unit + ".pid"), encoding="ascii") as file:
                 pid = int(file.read())
@@ -138,7 +142,8 @@ class Cluster:
         return pid
 
     def kill_node(self, node):
-        """As a power cut of its machine, as far as its children can tell. The warden is halted first: either would replace the other."""
+        """As a power cut of its machine, as far as its children can tell. The warden is halted
+        first: either would replace the other."""
         warden = self.kill(f"warden-{node}", signal.SIGSTOP)
         self.kill(f"agent-{node}")
         os.kill(warden, signal.SIGKILL)
@@ -177,8 +182,8 @@ class Cluster:
         return f"http://{self.address(server)}"
 
     def request(self, method, path, body=None, server=1, headers=None, timeout=30, again=True):
-        """One request, as in `send_request`. A 503 `no_leader` means that nothing has happened and the client should repeat the request:
-        with `again` that is done for half a second."""
+        """One request, as in `send_request`. A 503 `no_leader` means that nothing has happened and
+        the client should repeat the request: with `again` that is done for half a second."""
         deadline = time.monotonic() + 0.5 * self.slow
         while True:
             response = self._request(method, path, body, server, headers, timeout)
@@ -195,7 +200,8 @@ class Cluster:
         connections = self._local.__dict__.setdefault("connections", {})
         kept = connections.get(server)
         if kept is not None and kept.sock is not None:
-            # The server may have closed this thread's last connection, so only what is safe to repeat is sent on it.
+            # The server may have closed this thread's last connection, so only what is safe to
+            # repeat is sent on it.
             if method == "GET":
                 try:
                     kept.sock.settimeout(timeout)
@@ -308,7 +314,7 @@ class Cluster:
             check=False,
         )
 
-    # ------------------------------------------------------------ what the children recorded (tests/system/e2e/witness.c)
+    # -------------------------------------- what the children recorded (tests/system/e2e/witness.c)
 
     def witness_log(self, name):
         """A list of (word, fence, pid, ns, node), in the order of writing."""
@@ -338,7 +344,8 @@ class Cluster:
             for word, line_fence, line_pid, _, node in lines:
                 if word == "overlap":
                     faults.append(
-                        f"{name}: pid {line_pid} was started on {node} while another process of it lived"
+                        f"{name}: pid {line_pid} was started on {node} while another "
+                        "process of it lived"
                     )
                 elif word == "start":
                     if line_fence <= fence:
@@ -366,9 +373,10 @@ class Cluster:
 
 
 class DevCluster(Cluster):
-    """A cluster run by `brood dev`, which restarts a server or an agent that ends, unless `restart` is off.
-    `installed`: it runs copies of the programs that `install` can replace; at first those of the build in $BROOD_FORMER, if set.
-    `election_ms` is multiplied by --slow."""
+    """A cluster run by `brood dev`, which restarts a server or an agent that ends, unless `restart`
+    is off.
+    `installed`: it runs copies of the programs that `install` can replace; at first those of the
+    build in $BROOD_FORMER, if set. `election_ms` is multiplied by --slow."""
 
     def __init__(
         self,
@@ -413,15 +421,16 @@ class DevCluster(Cluster):
         ]
 
     def ready(self):
-        """Also waits until each server has written its version, so that no scenario finds that write among its events.
-        Older builds have no such field."""
+        """Also waits until each server has written its version, so that no scenario finds that
+        write among its events. Older builds have no such field."""
         self.programs["dev"].expect_alive()
         return super().ready() and all(
             server.get("version", "?") for server in self.api("GET", "/v1/cluster")["servers"]
         )
 
     def leader(self):
-        """The number of the server that leads, according to the first server that names a living one."""
+        """The number of the server that leads, according to the first server that names a living
+        one."""
         for server in self.numbers():
             try:
                 response = self.get("/v1/cluster?stale", server=server, timeout=1)

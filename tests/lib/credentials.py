@@ -18,7 +18,8 @@ def commands(name):
 
 
 class Credentials:
-    """An operator's directory in which credentials are made, and a directory for each server to which they are copied."""
+    """An operator's directory in which credentials are made, and a directory for each server to
+    which they are copied."""
 
     def __init__(self, directory, servers):
         self.directory, self.servers, self.made = directory, servers, 0

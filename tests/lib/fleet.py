@@ -1,5 +1,6 @@
-"""Many agents in one thread, as the servers see them. Each follows agent/session/session.c and agent/session/renewer.c: it registers, renews its
-lease, polls for its assignments and reports them as running. No process is started."""
+"""Many agents in one thread, as the servers see them. Each follows agent/session/session.c and
+agent/session/renewer.c: it registers, renews its lease, polls for its assignments and reports them
+as running. No process is started."""
 
 import json
 import random
@@ -63,12 +64,10 @@ class Agent:
             self.reports_at = self.fleet.after(self.reports_at)
             await self.loop.sleep(RETRY_S)
         response = json.loads(response[2])
-        self.session, self.min_index, self.lease, self.granted = (
-            response["session"],
-            response["index"],
-            response["lease_ms"] / 1000,
-            monotonic(),
-        )
+        self.session = response["session"]
+        self.min_index = response["index"]
+        self.lease = response["lease_ms"] / 1000
+        self.granted = monotonic()
 
     async def renew(self):
         """A slow request is sent to the next server as well, and the first response counts."""
@@ -106,11 +105,9 @@ class Agent:
             self.fleet.longest_s = max(self.fleet.longest_s, monotonic() - self.granted)
             if monotonic() - self.granted > self.lease:
                 self.fleet.ran_out.add(self.name)
-            self.granted, self.reports_at, self.renews_at = (
-                sent,
-                server,
-                json.loads(body).get("leader") or server,
-            )
+            self.granted = sent
+            self.reports_at = server
+            self.renews_at = json.loads(body).get("leader") or server
             sooner = 0 if self.fleet.early_build else (sent - self.phase * period) % period
             await self.loop.sleep(sent + period - sooner - monotonic())
 
@@ -118,16 +115,18 @@ class Agent:
         index = 0
         while self.session == own_session:
             requested = self.min_index
-            path = f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&min_index={requested}"
+            path = (
+                f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&"
+                f"min_index={requested}"
+            )
             status, _, body = await self.client.request(
                 self.polls_at, "GET", path, "", self.lease * 0.7
             )
             shown, session = map(int, HEAD.match(body).groups()) if status == 200 else (0, 0)
             if requested <= shown < self.min_index and not self.fleet.early_build:
                 continue
-            if (
-                session != own_session or index != shown < self.min_index
-            ):  # a response older than the last report is ignored
+            # A response older than the last report is ignored.
+            if session != own_session or index != shown < self.min_index:
                 self.polls_at = self.fleet.after(self.polls_at)
                 await self.loop.sleep(RETRY_S)
                 continue
@@ -150,7 +149,10 @@ class Agent:
     async def report(self):
         while self.unreported:
             self.sequence, batch = self.sequence + 1, self.unreported[:REPORT_CHILDREN]
-            body = f'{{"session":{self.session},"sequence":{self.sequence},"children":[{",".join(batch)}]}}'
+            body = (
+                f'{{"session":{self.session},"sequence":{self.sequence},'
+                f'"children":[{",".join(batch)}]}}'
+            )
             status, _, response = await self.client.request(
                 self.reports_at, "POST", self.path + "/reports", body, 2
             )
@@ -171,7 +173,8 @@ class Fleet:
             resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2
         )
         self.context_of = context_of  # a node's SSLContext, for a closed cluster
-        # The agents of a build from before spec levels all stay with the first server of their list. Mostly that is a follower.
+        # The agents of a build from before spec levels all stay with the first server of their
+        # list. Mostly that is a follower.
         self.early_build = "spec_level" not in cluster.get("/openapi.json").text
         self.leader = cluster.address(cluster.leader())
         self.addresses = sorted(cluster.addresses(), key=lambda address: address == self.leader)

@@ -30,10 +30,8 @@ stopped = False
 
 
 def log(word):
-    os.write(
-        witness_log,
-        f"{word} {fence} {os.getpid()} {time.clock_gettime_ns(time.CLOCK_MONOTONIC)} {node}\n".encode(),
-    )
+    now_ns = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+    os.write(witness_log, f"{word} {fence} {os.getpid()} {now_ns} {node}\n".encode())
 
 
 def record(word, value):

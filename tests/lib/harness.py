@@ -1,4 +1,5 @@
-"""What every test of real processes uses: assertions, waiting with a deadline, ports, namespaces, and the registry of scenarios."""
+"""What every test of real processes uses: assertions, waiting with a deadline, ports, namespaces,
+and the registry of scenarios."""
 
 import collections
 import contextlib
@@ -31,7 +32,8 @@ def expect_equal(found, wanted, what):
 
 
 def wait_until(what, condition, seconds=10.0, every=0.02):
-    """Calls `condition` until it returns a true value, and returns that. Network errors and Failure count as not yet."""
+    """Calls `condition` until it returns a true value, and returns that. Network errors and Failure
+    count as not yet."""
     deadline = time.monotonic() + seconds
     last = None
     while True:
@@ -46,10 +48,9 @@ def wait_until(what, condition, seconds=10.0, every=0.02):
         time.sleep(every)
 
 
-FIRST_PORT, LAST_PORT = (
-    26000,
-    31000,
-)  # below the ephemeral ports, which a client's connection could occupy
+# Below the ephemeral ports, which a client's connection could occupy.
+FIRST_PORT = 26000
+LAST_PORT = 31000
 BLOCK = 60  # ports: for a cluster, and for what a test starts beside it
 RESERVATIONS = collections.deque(maxlen=8)  # of the last blocks that this process took
 
@@ -66,7 +67,8 @@ def ports_free(base):
 
 
 def free_port():
-    """The first of a BLOCK of free ports. An abstract socket reserves the block against other tests in this network."""
+    """The first of a BLOCK of free ports. An abstract socket reserves the block against other tests
+    in this network."""
     for base in range(FIRST_PORT, LAST_PORT - BLOCK, BLOCK):
         with socket.socket(socket.AF_UNIX) as reservation, contextlib.suppress(OSError):
             reservation.bind(f"\0brood-test-ports-{base}")
@@ -77,8 +79,8 @@ def free_port():
 
 
 def isolate():
-    """Moves this process into a new network namespace, so that no other test can take the port of a server that is down.
-    Returns False where that is not allowed."""
+    """Moves this process into a new network namespace, so that no other test can take the port of a
+    server that is down. Returns False where that is not allowed."""
     CLONE_NEWNET, SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x40000000, 0x8913, 0x8914, 1
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         return False
@@ -91,7 +93,8 @@ def isolate():
 
 
 def isolate_mounts():
-    """Moves this process into a new mount namespace, so that its mounts go when it ends. Returns False where that is not allowed."""
+    """Moves this process into a new mount namespace, so that its mounts go when it ends. Returns
+    False where that is not allowed."""
     libc = ctypes.CDLL(None, use_errno=True)
     CLONE_NEWNS, MS_REC, MS_PRIVATE = 0x20000, 0x4000, 0x40000
     return (
@@ -110,7 +113,8 @@ def process_alive(pid):
 
 
 def processes_of(directory):
-    """Every process that belongs to a cluster in `directory`: by its command line, or by the variable that brood gives children."""
+    """Every process that belongs to a cluster in `directory`: by its command line, or by the
+    variable that brood gives children."""
     needle = directory.encode()
     found = []
     for entry in os.listdir("/proc"):
@@ -148,7 +152,8 @@ SCENARIOS = {}
 
 
 def scenario(seconds=60, timed=False, heavy=False, **settings):
-    """Marks a function as a scenario; its name is the sentence that it shows. It is called with a cluster made from `settings`.
+    """Marks a function as a scenario; its name is the sentence that it shows. It is called with a
+    cluster made from `settings`.
     closed=True: with TLS and tokens (closed.py).
     seconds: its time limit. timed: it measures time, so only one more of its kind runs beside it.
     heavy: it loads all processors or the disk, so no other scenario does, even with --together."""

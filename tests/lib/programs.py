@@ -1,4 +1,5 @@
-"""One process under test: a server, an agent or any other program, with a log file, that can be started again after it ended."""
+"""One process under test: a server, an agent or any other program, with a log file, that can be
+started again after it ended."""
 
 import contextlib
 import ctypes
@@ -50,7 +51,8 @@ def connect(address, timeout=10):
 
 
 def send_request(connection, method, path, body=None, headers=None):
-    """One request. A `body` of bytes or str is sent as it is, anything else as JSON. Closes the connection if it fails."""
+    """One request. A `body` of bytes or str is sent as it is, anything else as JSON. Closes the
+    connection if it fails."""
     headers = {**getattr(connection, "usual_headers", {}), **(headers or {})}
     headers = {name: value for name, value in headers.items() if value is not None}
     if body is not None:
@@ -78,14 +80,16 @@ def fetch(address, method, path, body=None, timeout=10):
 
 
 class Program:
-    """Logs to NAME.log in the cluster's directory, where sanitizer reports go too. The attributes may be changed between starts."""
+    """Logs to NAME.log in the cluster's directory, where sanitizer reports go too. The attributes
+    may be changed between starts."""
 
     def __init__(self, cluster, name, arguments):
         self.cluster, self.name, self.arguments = cluster, name, arguments
         self.log = os.path.join(cluster.directory, f"{name}.log")
         self.wrapper, self.flags = [], []  # before and after the arguments
         self.environment = {}  # added to ours
-        # For Popen. A session of its own, because the kernel continues a stopped process when its process group is orphaned.
+        # For Popen. A session of its own, because the kernel continues a stopped process when its
+        # process group is orphaned.
         self.options = {"start_new_session": True}
         self.process, self.frozen, self.runs = None, False, 0
 
@@ -120,7 +124,8 @@ class Program:
             raise Failure(f"{self.name} ended with {self.process.poll()}: {self.log_text()[-500:]}")
 
     def end(self, signal_number=signal.SIGKILL):
-        """Signals it, even if it is frozen, and waits. Returns its exit code; None if it was never started."""
+        """Signals it, even if it is frozen, and waits. Returns its exit code; None if it was never
+        started."""
         if self.process is None:
             return None
         self.process.send_signal(signal_number)
@@ -185,8 +190,8 @@ class Program:
 
 
 class Server(Program):
-    """`brood server` at `address`, with Raft on the next port. `join` lists HTTP addresses: if its own is among them, those servers
-    bootstrap a cluster together; otherwise it joins trecords."""
+    """`brood server` at `address`, with Raft on the next port. `join` lists HTTP addresses: if its
+    own is among them, those servers bootstrap a cluster together; otherwise it joins trecords."""
 
     def __init__(self, cluster, number, address, join, name=None):
         name = name or f"server-{number}"
@@ -217,7 +222,8 @@ class Server(Program):
         return fetch(self.http, "GET", path, timeout=timeout)
 
     def api(self, method, path, body=None, timeout=3):
-        """(status, the JSON of a successful response or None). The status is 0 when there was no response."""
+        """(status, the JSON of a successful response or None). The status is 0 when there was no
+        response."""
         try:
             response = fetch(self.http, method, path, body, timeout)
         except UNREACHABLE:

@@ -1,4 +1,5 @@
-"""What the test commands share: their options, and running each scenario in a process of its own with one line for its result."""
+"""What the test commands share: their options, and running each scenario in a process of its own
+with one line for its result."""
 
 import argparse
 import faulthandler
@@ -57,7 +58,8 @@ def load_scenarios(directory, pattern, words=()):
 
 
 def run_scenario(cluster, function):
-    """Starts the cluster, calls `function` with it, stops and checks it. Returns whether all went well."""
+    """Starts the cluster, calls `function` with it, stops and checks it. Returns whether all went
+    well."""
     failed = False
     try:
         cluster.start()
@@ -92,8 +94,9 @@ def conclude(held, directory, keep):
 
 
 class Job:
-    """Calls `run(name, directory)` in a forked process, which may enter namespaces and is killed after `limit` seconds.
-    `run` returns whether the scenario held. With `through` its output is shown at once instead of being collected.
+    """Calls `run(name, directory)` in a forked process, which may enter namespaces and is killed
+    after `limit` seconds. `run` returns whether the scenario held. With `through` its output is
+    shown at once instead of being collected.
     """
 
     def __init__(self, run, name, limit, through=False):
@@ -104,7 +107,9 @@ class Job:
 
         def child():
             if not through:
-                os.setsid()  # Linux shares the processors by session (autogroups), and each program under test has its own
+                # Linux shares the processors by session (autogroups), and each program under test
+                # has its own
+                os.setsid()
                 os.dup2(self.output.fileno(), 1)
                 os.dup2(self.output.fileno(), 2)
             faulthandler.dump_traceback_later(limit - 5)  # shows where it hangs
@@ -122,7 +127,8 @@ class Job:
         self.deadline = time.monotonic() + 5
 
     def end(self, clean_up):
-        """Waits for it, kills what is left and calls `clean_up(directory)`. Returns its seconds, and whether it had to be killed."""
+        """Waits for it, kills what is left and calls `clean_up(directory)`. Returns its seconds,
+        and whether it had to be killed."""
         self.process.join(self.left())
         took, late = time.monotonic() - self.began, self.process.is_alive()
         self.process.kill()
@@ -150,7 +156,8 @@ class Job:
 
 def show(name, held, took, output, directory):
     lines = output.splitlines()
-    # The first reason for a failure goes into the scenario's own line, which is all that a summary keeps.
+    # The first reason for a failure goes into the scenario's own line, which is all that a summary
+    # keeps.
     remarks = [line[7:] for line in lines if line.startswith("REMARK " if held else "FAILED ")][
         : None if held else 1
     ]
@@ -182,14 +189,14 @@ class Processors:
         self.at, self.spare, self.total = 0, 0, 0
 
     def have_room(self):
-        """Whether they were idle, or ran what has a low priority, for a quarter of the last period. True at most once for each period."""
+        """Whether they were idle, or ran what has a low priority, for a quarter of the last period.
+        True at most once for each period."""
         if time.monotonic() < self.at + self.PERIOD_S:
             return False
         with open("/proc/stat", encoding="ascii") as file:
             ticks = [int(word) for word in file.readline().split()[1:9]]
-        niced = (
-            ticks[1] if os.getpriority(os.PRIO_PROCESS, 0) <= 0 else 0
-        )  # under `nice`, that time is our own
+        # Under `nice`, that time is our own.
+        niced = ticks[1] if os.getpriority(os.PRIO_PROCESS, 0) <= 0 else 0
         spare, total = niced + ticks[3], sum(ticks)
         room = spare - self.spare > (total - self.total) / 4
         self.at, self.spare, self.total = time.monotonic(), spare, total
@@ -203,8 +210,9 @@ def interrupt_once(*_):
 
 
 def run_all(run, options, batches, clean_up=lambda directory: None):
-    """Runs one batch (names, least, most) after the other. It has a Job for each name, the longest time limit first: `least` at a time,
-    and up to `most` while the processors have room. Returns the exit code. When interrupted it leaves nothing behind.
+    """Runs one batch (names, least, most) after the other. It has a Job for each name, the longest
+    time limit first: `least` at a time, and up to `most` while the processors have room. Returns
+    the exit code. When interrupted it leaves nothing behind.
     """
 
     def limit(name):

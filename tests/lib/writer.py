@@ -9,22 +9,20 @@ import time
 
 from harness import expect, expect_equal
 
-NOWHERE = {
-    "placement": {"require": ["planet == mars"]}
-}  # a spec that no node fits: writes without processes
+# A spec that no node fits: writes without processes.
+NOWHERE = {"placement": {"require": ["planet == mars"]}}
 
 
 class Writer(threading.Thread):
-    """Creates children with unique names at a fixed rate, and repeats a write whose outcome is unknown."""
+    """Creates children with unique names at a fixed rate, and repeats a write whose outcome is
+    unknown."""
 
     def __init__(self, cluster, prefix, rate, servers=(1, 2, 3)):
         super().__init__(daemon=True)
-        self.cluster, self.prefix, self.pause, self.servers = (
-            cluster,
-            prefix,
-            1.0 / rate,
-            list(servers),
-        )
+        self.cluster = cluster
+        self.prefix = prefix
+        self.pause = 1.0 / rate
+        self.servers = list(servers)
         self.acknowledged = []  # (name, when)
         self.ending = threading.Event()
         self.refused = None
@@ -101,7 +99,8 @@ class Load:
         self.gaps, self.refused = [], []
 
     def finish(self, end=False):
-        """Waits for it, and returns its figures by name. Fills `gaps` with (from, to) pairs on time.monotonic()'s clock."""
+        """Waits for it, and returns its figures by name. Fills `gaps` with (from, to) pairs on
+        time.monotonic()'s clock."""
         if end:
             self.process.terminate()
         out, _ = self.process.communicate(timeout=3600)

@@ -1,4 +1,5 @@
-"""The source tree as text, for the checks that read it. Needs no git: they run in a tarball, too."""
+"""The source tree as text, for the checks that read it. Needs no git: they run in a tarball,
+too."""
 
 import os
 import re

@@ -36,7 +36,8 @@ PR_CAPBSET_DROP = 24
 
 
 class ConfinedMachine(Machine):
-    """It shares this kernel, whose clock, disks and settings its daemons must not change. This is no barrier to a hostile program."""
+    """It shares this kernel, whose clock, disks and settings its daemons must not change. This is
+    no barrier to a hostile program."""
 
     def enter(self):
         super().enter()
@@ -77,11 +78,11 @@ class ConfinedMachine(Machine):
 
     def add(self, packages):
         with open(f"{self.packages}/turn", "w", encoding="utf-8") as turn:
-            fcntl.flock(
-                turn, fcntl.LOCK_EX
-            )  # the machines share their downloads, and apt does not wait for that lock
+            # The machines share their downloads, and apt does not wait for that lock.
+            fcntl.flock(turn, fcntl.LOCK_EX)
             self.do(
-                f"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends {' '.join(packages)}"
+                "DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "
+                f"{' '.join(packages)}"
             )
 
 

@@ -1,4 +1,5 @@
-"""Probes ask a daemon something in its own protocol. Each takes the machine, and raises unless the answer matches its pattern."""
+"""Probes ask a daemon something in its own protocol. Each takes the machine, and raises unless the
+answer matches its pattern."""
 
 import re
 import socket

@@ -51,7 +51,8 @@ def stomp(frame, pattern):
 
 def php(pattern):
     return shell(
-        "REQUEST_METHOD=GET SCRIPT_FILENAME=/srv/app/a.php cgi-fcgi -bind -connect /run/php/php8.2-fpm.sock",
+        "REQUEST_METHOD=GET SCRIPT_FILENAME=/srv/app/a.php cgi-fcgi -bind -connect "
+        "/run/php/php8.2-fpm.sock",
         pattern,
     )
 
@@ -81,14 +82,16 @@ CASES = {
         "haproxy",
         80,
         "/etc/haproxy/haproxy.cfg",
-        "printf '%s\n' global 'hard-stop-after 10s' 'frontend a' 'bind :80' 'http-request return content-type text/plain string hello'",
+        "printf '%s\n' global 'hard-stop-after 10s' 'frontend a' 'bind :80' 'http-request return "
+        "content-type text/plain string hello'",
         checked_file="/etc/haproxy/haproxy.cfg",
     ),
     "mariadb": Case(
         "mariadb-server",
         3306,
         shell(
-            "mariadb -e 'create database if not exists a; create table if not exists a.a (word text)'"
+            "mariadb -e 'create database if not exists a; "
+            "create table if not exists a.a (word text)'"
         ),
         change="""mariadb -e "insert into mysql.global_priv values ('localhost', 'ann', '{}')" """,
         changed=shell("mariadb -u ann -e 'do 1'"),
@@ -117,7 +120,8 @@ CASES = {
         "php8.2-fpm",
         "run/php/php8.2-fpm.sock",
         php("42"),
-        """echo '<?= 6 * 7, getenv("WORD");' >/srv/app/a.php; sed -i '/^.global/a process_control_timeout = 10s' /etc/php/8.2/fpm/php-fpm.conf""",
+        """echo '<?= 6 * 7, getenv("WORD");' >/srv/app/a.php; """
+        "sed -i '/^.global/a process_control_timeout = 10s' /etc/php/8.2/fpm/php-fpm.conf",
         "echo 'env[WORD] = welcome' >>/etc/php/8.2/fpm/pool.d/www.conf",
         php("welcome"),
         "/etc/php/8.2/fpm/pool.d/www.conf",
@@ -186,7 +190,8 @@ def reload(trial, case):
         return "has none"
     if case.checked_file:
         said = machine.do(
-            f"echo 'a mistake = (' >>{case.checked_file}; {refused}; sed -i '$d' {case.checked_file}"
+            f"echo 'a mistake = (' >>{case.checked_file}; {refused}; "
+            f"sed -i '$d' {case.checked_file}"
         )
         expect("reload command 1" in said, said)
         case.probe(machine)

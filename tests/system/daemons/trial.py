@@ -11,7 +11,8 @@ from harness import Failure, call, expect, wait_until
 from machine import CLONE_NEWNET, libc
 
 PATIENCE_S = 240
-# What a boot leaves: directories below /run, a network interface (which leads nowhere), and a reader of /dev/log.
+# What a boot leaves: directories below /run, a network interface (which leads nowhere), and a
+# reader of /dev/log.
 BOOT = """systemd-tmpfiles --create --prefix /run --prefix /var/run
     ip link add eth0 up type veth peer name wire
     ip link set wire up
@@ -52,12 +53,14 @@ class Trial:
             f"""{BOOT}
             {setup}
             exec >/var/log/brood 2>&1
-            setsid -f brood server --id 1 --http 127.0.0.1:4700 --raft 127.0.0.1:4701 --bootstrap-expect 1 --data-dir /srv/server"""
+            setsid -f brood server --id 1 --http 127.0.0.1:4700 --raft 127.0.0.1:4701 \
+                --bootstrap-expect 1 --data-dir /srv/server"""
         )
         wait_until("the server answers", lambda: get("nodes"), PATIENCE_S)
         self.machine.do(
             f"""for n in $(seq {nodes}); do
-            setsid -f brood agent --name n$n --servers http://127.0.0.1:4700 --data-dir /srv/n$n {agent_options}
+            setsid -f brood agent --name n$n --servers http://127.0.0.1:4700 \
+                --data-dir /srv/n$n {agent_options}
             done >>/var/log/brood 2>&1"""
         )
         wait_until(
@@ -111,7 +114,8 @@ class Trial:
         expect(self.child()["last_exit"] == before, f"it has ended: {self.child()['reason']}")
 
     def stop(self):
-        """Returns how it ended, the seconds that it took, and whether systemd would call that a clean end."""
+        """Returns how it ended, the seconds that it took, and whether systemd would call that a
+        clean end."""
         began = time.monotonic()
         self.machine.do(f"brood stop {self.name}")  # fails if anything had to be killed
         seconds, child = time.monotonic() - began, self.child()

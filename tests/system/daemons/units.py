@@ -21,9 +21,8 @@ HEADINGS = [
     "ends by",
     "remarks",
 ]
-STEADY_S = float(
-    os.environ.get("BROOD_STEADY_S", 1)
-)  # it must live through this long after its start, and after a reload
+# It must live through this long after its start, and after a reload.
+STEADY_S = float(os.environ.get("BROOD_STEADY_S", 1))
 
 
 @dataclasses.dataclass
@@ -44,11 +43,13 @@ DNS = udp(53, "id\0\0\0\1\0\0\0\0\0\0\7version\4bind\0\0\x10\0\3", "^id[\x80-\x8
 FTP = tcp(21, "", "^220 ")
 SSH = tcp(22, "", "^SSH-2.0")
 SYSLOG = shell(
-    "logger mark$$; for _ in {1..20}; do grep -q mark$$ /var/log/syslog && exit; sleep 0.05; done; exit 1"
+    "logger mark$$; for _ in {1..20}; do grep -q mark$$ /var/log/syslog && exit; sleep 0.05; "
+    "done; exit 1"
 )
 XMPP = tcp(
     5222,
-    "<stream:stream to='localhost' xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams' version='1.0'>",
+    "<stream:stream to='localhost' xmlns='jabber:client' "
+    "xmlns:stream='http://etherx.jabber.org/streams' version='1.0'>",
     "<stream:features",
 )
 SNAKEOIL = "/etc/ssl/certs/ssl-cert-snakeoil.pem", "/etc/ssl/private/ssl-cert-snakeoil.key"
@@ -58,7 +59,8 @@ CASES = {
     "apt-cacher-ng": Case(http(3142, "/acng-report.html")),
     "avahi-daemon": Case(
         shell(
-            "dbus-send --system --print-reply --dest=org.freedesktop.DBus / org.freedesktop.DBus.GetNameOwner string:org.freedesktop.Avahi"
+            "dbus-send --system --print-reply --dest=org.freedesktop.DBus / "
+            "org.freedesktop.DBus.GetNameOwner string:org.freedesktop.Avahi"
         ),
         setup="mkdir -p /run/dbus; dbus-daemon --system",
         remark="given a running D-Bus",
@@ -132,7 +134,8 @@ CASES = {
         shell("ip address show eth0", "10.0.0.9"),
         outcome="never ready",
         runs_without=("ready",),
-        setup="printf '%s\n' 'vrrp_instance a {' 'interface eth0' 'virtual_router_id 1' 'virtual_ipaddress {' 10.0.0.9 } } >/etc/keepalived/keepalived.conf",
+        setup="printf '%s\n' 'vrrp_instance a {' 'interface eth0' 'virtual_router_id 1' "
+        "'virtual_ipaddress {' 10.0.0.9 } } >/etc/keepalived/keepalived.conf",
         remark="given an address. It says `READY=1` only to systemd; runs without `ready`",
     ),
     "knot": Case(shell("knotc status", "Running")),
@@ -191,7 +194,8 @@ CASES = {
     "snmpd": Case(
         udp(
             161,
-            "0\x26\2\1\1\4\6public\xa0\x19\2\1\1\2\1\0\2\1\0\x30\x0e\x30\x0c\6\x08\x2b\6\1\2\1\1\1\0\5\0",
+            "0\x26\2\1\1\4\6public\xa0\x19\2\1\1\2\1\0\2\1\0"
+            "\x30\x0e\x30\x0c\6\x08\x2b\6\1\2\1\1\1\0\5\0",
             "Linux",
         )
     ),  # sysDescr
@@ -200,9 +204,8 @@ CASES = {
     "stunnel4": Case(
         shell("curl -sk https://127.0.0.1:8443/v1/nodes", "items"),
         "stunnel@one",
-        "printf '%s\n' foreground=yes [a] accept=8443 connect=4700 cert={} key={} >/etc/stunnel/one.conf".format(
-            *SNAKEOIL
-        ),
+        "printf '%s\n' foreground=yes [a] accept=8443 connect=4700 cert={} key={} "
+        ">/etc/stunnel/one.conf".format(*SNAKEOIL),
         "given a tunnel",
     ),
     "supervisor": Case(shell("supervisorctl pid", r"^\d+")),
@@ -327,9 +330,13 @@ def summary(rows):
         key for row in imported if row["lost"] for key in row["lost"].split(", ")
     )
     running = [row for row in rows if row.get("outcome") == "runs"]
+    repeated = [f"{key} ({count})" for key, count in losses.most_common() if count > 1]
     return (
-        f"Of {len(rows)} units, {kinds['whole']} are imported whole, {kinds['unconfined']} lose only confinement, and {kinds['lost']} lose something else.\n"
-        f"{len(running)} become ready, answer and stop within their time; {sum(row['clean'] for row in running)} of them end cleanly. "
+        f"Of {len(rows)} units, {kinds['whole']} are imported whole, "
+        f"{kinds['unconfined']} lose only confinement, and {kinds['lost']} lose something else.\n"
+        f"{len(running)} become ready, answer and stop within their time; "
+        f"{sum(row['clean'] for row in running)} of them end cleanly. "
         f"{sum('reloads' in row for row in rows)} were reloaded.\n"
-        f"Lost more than once: {', '.join(f'{key} ({count})' for key, count in losses.most_common() if count > 1) or 'nothing'}."
+        "Lost more than once: "
+        f"{', '.join(repeated) or 'nothing'}."
     )

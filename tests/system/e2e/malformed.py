@@ -41,7 +41,8 @@ def sample(schema):
 
 
 def places(schema, value, pointer="", whole=lambda body: body):
-    """Yields (JSON Pointer, schema, a fitting value, whole) for each place in a body. `whole(x)` is the body with x at that place."""
+    """Yields (JSON Pointer, schema, a fitting value, whole) for each place in a body. `whole(x)` is
+    the body with x at that place."""
     yield pointer, schema, value, whole
     if "items" in schema:
         yield from places(
@@ -78,9 +79,8 @@ def out_of_bounds(schema):
 
 def bad_bodies(top, example):
     """Yields (JSON Pointer of the fault, body)."""
-    tolerant = (
-        top.get("additionalProperties") is True
-    )  # of fields and enum values that a later release may send
+    # Of fields and enum values that a later release may send.
+    tolerant = top.get("additionalProperties") is True
     for pointer, schema, value, whole in places(top, example):
         wrong = [True, []] if "oneOf" in schema else OTHER_TYPES.get(schema.get("type"), [])
         for bad in wrong + ([] if tolerant and "enum" in schema else out_of_bounds(schema)):
@@ -94,16 +94,18 @@ def bad_bodies(top, example):
 
 
 def requests(operation):
-    """Yields (request, the statuses that may refuse it, what the problem's `field` must begin with)."""
+    """Yields (request, the statuses that may refuse it, what the problem's `field` must begin
+    with)."""
     example = operation.request()
     yield example._replace(method="PROPFIND"), (404, 405), ""
     yield operation.request(unheard_of=1), (400,), "/unheard_of"
     for name in operation.arguments:
         for bad in ("Not So!", "x" * 300, "../x", '"', b"\xff", b"a\0b"):
+            # Its token is for one name.
             yield operation.request(**{name: bad}), (403, 400) if operation.id == "joinNode" else (
                 400,
                 404,
-            ), ""  # its token is for one name
+            ), ""
     for name, parameter in operation.query.items():
         for bad in (
             BAD_TEXTS[parameter["schema"]["type"]]

@@ -1,4 +1,5 @@
-"""The server's own OpenAPI description as a judge: requests are made from its examples, and each answer is compared with it."""
+"""The server's own OpenAPI description as a judge: requests are made from its examples, and each
+answer is compared with it."""
 
 import collections
 import json
@@ -63,12 +64,10 @@ def mismatches(media, value):
 
 class Operation:
     def __init__(self, method, path, described):
-        self.id, self.method, self.path, self.responses = (
-            described["operationId"],
-            method.upper(),
-            path,
-            described["responses"],
-        )
+        self.id = described["operationId"]
+        self.method = method.upper()
+        self.path = path
+        self.responses = described["responses"]
         self.arguments, self.query, self.headers = (
             {
                 parameter["name"]: parameter
@@ -128,7 +127,8 @@ class Operation:
 
 
 class Api:
-    """Collects faults until the end of its `with`, so that one run shows all of them. `seen` has each (operationId, status) that was answered."""
+    """Collects faults until the end of its `with`, so that one run shows all of them. `seen` has
+    each (operationId, status) that was answered."""
 
     def __init__(self, cluster, server):
         document = cluster.api("GET", "/openapi.json")
@@ -177,5 +177,6 @@ class Api:
             print(what, evidence, sep="  ")
         expect(
             kind or not self.faults,
-            f"{len(self.faults)} differences from openapi.yaml, such as {next(iter(self.faults), '')}",
+            f"{len(self.faults)} differences from openapi.yaml, "
+            f"such as {next(iter(self.faults), '')}",
         )

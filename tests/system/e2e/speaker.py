@@ -1,5 +1,5 @@
-"""A child that speaks over its channel: does what the body of a call says, and writes down what it has heard.
-With the argument `deaf` it never reads."""
+"""A child that speaks over its channel: does what the body of a call says, and writes down what it
+has heard. With the argument `deaf` it never reads."""
 
 import json
 import os
@@ -21,9 +21,8 @@ def reply(message, body):
 def dispatch(message, body):
     word = body.get("do") if isinstance(body, dict) else None
     if word == "note":
-        with open(
-            body["file"], "a", encoding="ascii"
-        ) as notes:  # a killed agent may take output with it that it had read
+        # A killed agent may take output with it that it had read.
+        with open(body["file"], "a", encoding="ascii") as notes:
             print(body["n"], file=notes)
         return
     print("heard", json.dumps(body), flush=True)

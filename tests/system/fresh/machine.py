@@ -1,4 +1,5 @@
-"""A minimal Debian in namespaces of its own. Of the network it has only what leads to its apt mirror, and on request to npm's registry."""
+"""A minimal Debian in namespaces of its own. Of the network it has only what leads to its apt
+mirror, and on request to npm's registry."""
 
 import contextlib
 import ctypes
@@ -22,17 +23,20 @@ libc = ctypes.CDLL(None, use_errno=True)
 
 
 def why_not(directory):
-    """Why there cannot be such machines in that directory, in a sentence; None when there can. Makes the directory."""
+    """Why there cannot be such machines in that directory, in a sentence; None when there can.
+    Makes the directory."""
     if os.geteuid() != 0:
         return "a machine in namespaces of its own needs root"
     for program in ("debootstrap", "unshare", "nsenter", "git", "ip"):
         if shutil.which(program) is None:
             return f"the program {program} is not installed"
     os.makedirs(directory, exist_ok=True)
-    overlay = "mkdir lower upper work && mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work,volatile lower"
-    with tempfile.TemporaryDirectory(
-        dir=directory
-    ) as trial:  # in a container it may be on an overlay itself
+    overlay = (
+        "mkdir lower upper work && mount -t overlay overlay -o "
+        "lowerdir=lower,upperdir=upper,workdir=work,volatile lower"
+    )
+    # In a container it may be on an overlay itself.
+    with tempfile.TemporaryDirectory(dir=directory) as trial:
         done = subprocess.run(
             ["unshare", "--mount", "--net", "sh", "-c", overlay],
             cwd=trial,
@@ -85,7 +89,8 @@ def relay(listener, address):
 
 
 class Cgroups:
-    """A cgroup below ours in each hierarchy that allows one, so that all cgroups which a machine makes can be removed."""
+    """A cgroup below ours in each hierarchy that allows one, so that all cgroups which a machine
+    makes can be removed."""
 
     def __init__(self, name):
         with open("/proc/self/cgroup", encoding="utf-8") as file:
@@ -104,7 +109,8 @@ class Cgroups:
                 self.directories.append(directory)
 
     def enter(self):
-        """Called between fork and exec. Some hierarchies (cpuset) refuse processes until they are configured."""
+        """Called between fork and exec. Some hierarchies (cpuset) refuse processes until they are
+        configured."""
         for directory in self.directories:
             with contextlib.suppress(OSError), open(
                 f"{directory}/cgroup.procs", "w", encoding="utf-8"
@@ -118,7 +124,8 @@ class Cgroups:
 
 
 class Machine:
-    """Of one release. No process and no mount of it outlives this process, in whatever way that ends."""
+    """Of one release. No process and no mount of it outlives this process, in whatever way that
+    ends."""
 
     def __init__(self, directory, release, address):
         self.base, self.address = os.path.join(directory, release), urllib.parse.urlsplit(address)
@@ -137,9 +144,8 @@ class Machine:
         unfinished = f"{self.base}.unfinished"
         shutil.rmtree(unfinished, ignore_errors=True)
         scripts = "/usr/share/debootstrap/scripts"
-        script = (
-            release if os.path.exists(f"{scripts}/{release}") else "sid"
-        )  # newer than this machine's debootstrap
+        # Newer than this machine's debootstrap.
+        script = release if os.path.exists(f"{scripts}/{release}") else "sid"
         call(
             "debootstrap",
             "--variant=minbase",
@@ -201,7 +207,8 @@ class Machine:
             self.first = file.read().strip()
 
     def enter(self):
-        """Between fork and exec: what is started belongs to the machine, and ends with this process."""
+        """Between fork and exec: what is started belongs to the machine, and ends with this
+        process."""
         libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
         self.cgroups.enter()
 
@@ -223,7 +230,8 @@ class Machine:
         )
 
     def reach_npm(self):
-        """Opens the way to npm's registry. Node.js there trusts the authorities that it was given here, as behind a proxy."""
+        """Opens the way to npm's registry. Node.js there trusts the authorities that it was given
+        here, as behind a proxy."""
         with open("/proc/self/ns/net", encoding="utf-8") as own, open(
             f"/proc/{self.first}/ns/net", encoding="utf-8"
         ) as its:

@@ -1,5 +1,5 @@
-"""Clients that ask all servers about a few names at once, and write down what they asked and what they were answered, in the
-format of history.h."""
+"""Clients that ask all servers about a few names at once, and write down what they asked and what
+they were answered, in the format of history.h."""
 
 import http.client
 import json
@@ -10,16 +10,16 @@ import time
 from harness import Failure
 from servers import SERVERS
 
-NAMES_AT_ONCE, PLACED = (
-    5,
-    3,
-)  # so many names are in use at a time, and so many of them have processes
+# So many names are in use at a time, and so many of them have processes.
+NAMES_AT_ONCE = 5
+PLACED = 3
 NAMES_FOR_S = 8.0  # then new names: each unknown outcome makes the search for a name's order longer
+# Timeouts vary by client: some outwait a stopped server, which then finds old requests.
 PATIENCE_S = (
     0.7,
     1.5,
     4.0,
-)  # timeouts vary by client: some outwait a stopped server, which then finds old requests
+)
 TRIES = 6  # of a POST with one Idempotency-Key
 
 WEIGHTS = {
@@ -46,9 +46,8 @@ class History:
         self.lock = threading.Lock()
         self.begun_ns = time.monotonic_ns()
         self.names, self.known, self.unknown = set(), 0, 0
-        self.facts = (
-            {}
-        )  # name → what answers showed of it: (index, modify index, value, generation, desired)
+        # name → what answers showed of it: (index, modify index, value, generation, desired)
+        self.facts = {}
         self.faults = []
 
     def now(self):
@@ -110,13 +109,15 @@ def spec_of(name, value):
 
 def shown_of(child):
     return (
-        f" value={child['spec']['env']['VALUE']} generation={child['generation']} desired={child['desired']}"
+        f" value={child['spec']['env']['VALUE']} generation={child['generation']} "
+        f"desired={child['desired']}"
         f" modify={child['modify_index']} fence={child['fence'] or 0}"
     )
 
 
 class Answer:
-    """`status` 0: nothing was sent, or the answer says that nothing has happened; None: nobody knows."""
+    """`status` 0: nothing was sent, or the answer says that nothing has happened; None: nobody
+    knows."""
 
     def __init__(self, status, body=b"", index=0):
         self.status, self.body, self.index = status, body, index
@@ -128,17 +129,16 @@ class Answer:
 
 
 class Client(threading.Thread):
-    """Sends one request at a time. Half of the clients keep to one server, so that a silent server blocks only some of them."""
+    """Sends one request at a time. Half of the clients keep to one server, so that a silent server
+    blocks only some of them."""
 
     def __init__(self, number, cluster, history, seed, pause_s, end_at):
         super().__init__(daemon=True)
-        self.number, self.cluster, self.history, self.pause_s, self.end_at = (
-            number,
-            cluster,
-            history,
-            pause_s,
-            end_at,
-        )
+        self.number = number
+        self.cluster = cluster
+        self.history = history
+        self.pause_s = pause_s
+        self.end_at = end_at
         self.order = random.Random(f"{seed}-{number}")
         place = number if isinstance(number, int) else 1
         self.servers = SERVERS if place % 2 else (SERVERS[place // 2 % 3],)
@@ -206,9 +206,8 @@ class Client(threading.Thread):
             self.create(name, server)
         else:
             self.change(kind, name, server)
-            if (
-                self.order.random() < 0.3
-            ):  # at once, while a follower has not heard that it is committed
+            # At once, while a follower has not heard that it is committed.
+            if self.order.random() < 0.3:
                 self.read("get", name, self.order.choice(self.servers))
 
     def fresh_value(self):
@@ -231,21 +230,17 @@ class Client(threading.Thread):
         words, headers = self.condition(kind, name)
         if kind in ("put", "set", "insert", "touch"):
             value = self.fresh_value()
-            asked, method, path, body = (
-                f"put value={value}{words}",
-                "PUT",
-                f"/v1/children/{name}",
-                json.dumps(spec_of(name, value)),
-            )
+            asked = f"put value={value}{words}"
+            method = "PUT"
+            path = f"/v1/children/{name}"
+            body = json.dumps(spec_of(name, value))
         elif kind == "delete":
             asked, method, path, body = f"delete{words}", "DELETE", f"/v1/children/{name}", None
         else:
-            asked, method, path, body = (
-                f"{kind}{words}",
-                "POST",
-                f"/v1/children/{name}/{kind}",
-                None,
-            )
+            asked = f"{kind}{words}"
+            method = "POST"
+            path = f"/v1/children/{name}/{kind}"
+            body = None
         invoked = self.history.now()
         answer = self.exchange(server, method, path, body, headers)
         returned = self.history.now()
@@ -281,7 +276,8 @@ class Client(threading.Thread):
         return word + (shown_of(child) if child else "")
 
     def create(self, name, server):
-        """A POST with a key, repeated until an answer is known: it may take effect once, whenever it was first sent."""
+        """A POST with a key, repeated until an answer is known: it may take effect once, whenever
+        it was first sent."""
         value = self.fresh_value()
         asked, body = f"create value={value}", json.dumps(spec_of(name, value))
         headers = {"Idempotency-Key": f"key-{self.number}-{self.count}"}
@@ -329,12 +325,10 @@ class Client(threading.Thread):
         elif kind == "check":
             latest = self.seen.get(name)
             fence = self.order.choice(latest)[1] if latest else 65537
-            method, path, body, asked = (
-                "POST",
-                f"/v1/names/{name}/check",
-                json.dumps({"fence": fence}),
-                f"check fence={fence}",
-            )
+            method = "POST"
+            path = f"/v1/names/{name}/check"
+            body = json.dumps({"fence": fence})
+            asked = f"check fence={fence}"
         invoked = self.history.now()
         answer = self.exchange(server, method, path, body)
         returned = self.history.now()
@@ -346,7 +340,10 @@ class Client(threading.Thread):
         elif answer.status != 200:
             raise Failure(f"{method} {path} was answered {answer.status} {answer.body[:300]!r}")
         elif kind == "check":
-            answered = f"{'current' if answer.json['current'] else 'superseded'} fence={answer.json['fence'] or 0}"
+            answered = (
+                f"{'current' if answer.json['current'] else 'superseded'} "
+                f"fence={answer.json['fence'] or 0}"
+            )
         elif kind == "where":
             answered = f"found fence={answer.json['fence'] or 0}"
         else:
@@ -356,8 +353,8 @@ class Client(threading.Thread):
 
 
 class StaleReader(Client):
-    """Asks one server for its own state. Within one run of that server, what it shows never goes back; with min_index, it shows
-    what the asker has seen already."""
+    """Asks one server for its own state. Within one run of that server, what it shows never goes
+    back; with min_index, it shows what the asker has seen already."""
 
     def __init__(self, server, cluster, history, seed, end_at, latest):
         super().__init__(f"s{server}", cluster, history, seed, 0.02, end_at)
@@ -400,24 +397,28 @@ class StaleReader(Client):
 
 
 def check_facts(facts):
-    """Checks that the answers of all servers fit one sequence of states, ordered by index. Returns how many were compared."""
+    """Checks that the answers of all servers fit one sequence of states, ordered by index. Returns
+    how many were compared."""
     for name, shown in facts.items():
         before = None
         for fact in sorted(shown, key=lambda fact: fact[:2]):
             index, modify = fact[:2]
             if modify > index:
                 raise Failure(
-                    f"{name}: at index {index} an answer showed a change of {modify}, which is later"
+                    f"{name}: at index {index} an answer showed a change of {modify}, "
+                    "which is later"
                 )
             if before is not None:
                 same = before[1] == modify
                 if same and before[2:] != fact[2:]:
                     raise Failure(
-                        f"{name}: two answers differ although the modify index {modify} is the same: {before} and {fact}"
+                        f"{name}: two answers differ although the modify index {modify} is the "
+                        f"same: {before} and {fact}"
                     )
                 if not same and (index == before[0] or 0 < modify <= before[0]):
                     raise Failure(
-                        f"{name}: two answers belong to different sequences of states: {before} and {fact}"
+                        f"{name}: two answers belong to different sequences of states: "
+                        f"{before} and {fact}"
                     )
             before = fact
     return sum(len(shown) for shown in facts.values())

@@ -8,7 +8,8 @@ from servers import SERVERS
 
 
 class Faults(threading.Thread):
-    """`leader()` tells the number of the server that leads, or None; `note(text)` keeps what was done."""
+    """`leader()` tells the number of the server that leads, or None; `note(text)` keeps what was
+    done."""
 
     def __init__(self, cluster, order, leader, note):
         super().__init__(daemon=True)

@@ -1,5 +1,5 @@
-"""Three servers and two agents whose servers can be cut off from each other. Each server runs under a user id of its own, so that
-a routing rule can tell which of them sends a packet."""
+"""Three servers and two agents whose servers can be cut off from each other. Each server runs under
+a user id of its own, so that a routing rule can tell which of them sends a packet."""
 
 import os
 
@@ -13,7 +13,8 @@ FIRST_USER = 61000  # of server 0
 
 
 def prepare_rules():
-    """Makes room for rules before the one that delivers local packets. Returns False where that is not possible."""
+    """Makes room for rules before the one that delivers local packets. Returns False where that is
+    not possible."""
     try:
         call("ip", "rule", "add", "pref", "100", "lookup", "local")
         call("ip", "rule", "del", "pref", "0")
@@ -70,7 +71,8 @@ class Servers(Cluster):
         )
 
     def cut(self, source, target):
-        """Nothing that `source` sends on connections to `target` arrives; those of `target` to `source` go on."""
+        """Nothing that `source` sends on connections to `target` arrives; those of `target` to
+        `source` go on."""
         self._rules("add", source, target)
         self.cuts.add((source, target))
 

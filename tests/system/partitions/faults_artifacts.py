@@ -19,10 +19,12 @@ int main(void)
     struct sockaddr_in address = {AF_INET, htons(atoi(getenv("BROOD_PORT_HTTP")))};
     int listener = socket(AF_INET, SOCK_STREAM, 0);
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
-    if (bind(listener, (struct sockaddr *)&address, sizeof address) != 0 || listen(listener, 16) != 0) return 2;
+    if (bind(listener, (struct sockaddr *)&address, sizeof address) != 0) return 2;
+    if (listen(listener, 16) != 0) return 2;
     for (char request[4096];;) {
         int client = accept(listener, NULL, NULL);
-        if (read(client, request, sizeof request) > 0) dprintf(client, "HTTP/1.0 200 OK\r\n\r\n%d", VERSION);
+        if (read(client, request, sizeof request) > 0)
+            dprintf(client, "HTTP/1.0 200 OK\r\n\r\n%d", VERSION);
         close(client);
     }
 }

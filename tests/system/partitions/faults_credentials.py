@@ -1,4 +1,5 @@
-"""Certificates, their authority and the secret are replaced while connections break and writes go on."""
+"""Certificates, their authority and the secret are replaced while connections break and writes go
+on."""
 
 import random
 import signal
@@ -28,7 +29,8 @@ class Breaker(threading.Thread):
 
 
 def replace(credentials, name, texts, rest):
-    """Step by step, as docs/certificates.md says; `rest` comes between two servers, while one has more than the other."""
+    """Step by step, as docs/certificates.md says; `rest` comes between two servers, while one has
+    more than the other."""
     for text in texts:
         for server in credentials.servers:
             if text is None:
@@ -95,7 +97,8 @@ def certificates_authority_and_secret_are_replaced_under_writes_while_connection
     alarms = [alarm["code"] for alarm in watch(cluster, before)["alarms"]]
     expect("credentials_refused" not in alarms, f"alarms: {alarms}")
     remark(
-        f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, {breaker.broken} broken connections, no election"
+        f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, "
+        f"{breaker.broken} broken connections, no election"
     )
 
 

@@ -63,12 +63,14 @@ def the_names_of_a_node_that_is_cut_off_run_elsewhere_in_time(cluster):
 def a_node_that_hears_but_is_not_heard_and_one_that_is_heard_but_hears_nothing_are_fenced(cluster):
     cluster.witnesses(9)
     count, slowest = lose_and_await(cluster, "n2", lambda: cluster.wires.sever([("n2", None)]))
-    # On an established connection the next renewal still arrives and is granted; only its answer is lost.
+    # On an established connection the next renewal still arrives and is granted; only its answer is
+    # lost.
     more, other = lose_and_await(
         cluster, "n3", lambda: cluster.wires.sever([(None, "n3")]), 0.3 * cluster.lease_ms / 1000
     )
     remark(
-        f"{count} names after {slowest:.2f} s, {more} that were still heard for a while after {other:.2f} s"
+        f"{count} names after {slowest:.2f} s, {more} that were still heard for a while "
+        f"after {other:.2f} s"
     )
 
 
@@ -90,7 +92,8 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
     lonely.ending.set()
     expect(
         not late,
-        f"the leader that was cut off has acknowledged {late[:3]} after server {successor} was elected",
+        f"the leader that was cut off has acknowledged {late[:3]} after server "
+        f"{successor} was elected",
     )
     expect_equal(pids(cluster), before, "pids and epochs while the old leader is away")
     cluster.wires.mend()
@@ -102,7 +105,8 @@ def a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process
     lonely.check()
     expect_equal(pids(cluster), before, "pids and epochs at the end")
     remark(
-        f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s"
+        f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, "
+        f"the longest pause {writer.longest_pause():.2f} s"
     )
 
 
@@ -189,7 +193,8 @@ def a_blip_that_is_as_long_as_is_promised_restarts_nothing(cluster):
         time.sleep(cluster.lease_ms / 1000 / 2)
     expect_equal(pids(cluster), before, "pids and epochs")
     remark(
-        f"blips of {blip_s(cluster.lease_ms / 1000):.2f} s at a lease of {cluster.lease_ms / 1000:.0f} s"
+        f"blips of {blip_s(cluster.lease_ms / 1000):.2f} s at a lease of "
+        f"{cluster.lease_ms / 1000:.0f} s"
     )
 
 
@@ -260,7 +265,8 @@ def groups_of(cluster, server):
 def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_are_there_afterwards(
     cluster,
 ):
-    """Every agent from the others, then one with a server from the rest: what Swarm merges afterwards, here never runs twice."""
+    """Every agent from the others, then one with a server from the rest: what Swarm merges
+    afterwards, here never runs twice."""
     cluster.witnesses(10, groups=["workers"])
     before = pids(cluster)
     names = sorted(before)
@@ -330,9 +336,7 @@ def living(cluster, name):
 
 
 @scenario(short=True)
-def with_overlap_a_child_of_a_node_that_is_cut_off_lives_on_beside_the_newer_one_and_hands_over_when_it_is_back(
-    cluster,
-):
+def with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is_back(cluster):
     """A fenced child runs beside it, and must never run twice."""
     cluster.may_overlap.add("twice")
     cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})

@@ -73,7 +73,8 @@ def a_halted_agent_loses_its_names_in_time_and_returns_without_them(cluster):
 
 @scenario(short=True)
 def the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wakes(cluster):
-    """The agent keeps renewing the lease, so nothing moves: children are stopped and restarted on the same node."""
+    """The agent keeps renewing the lease, so nothing moves: children are stopped and restarted on
+    the same node."""
     cluster.witnesses(6)
     before = cluster.places()
     cluster.kill("warden-n1", signal.SIGSTOP)
@@ -93,7 +94,8 @@ def the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wak
 
 @scenario(short=True)
 def a_halted_warden_on_a_node_that_is_cut_off_is_outlived_by_its_fence(cluster):
-    """Two faults at once: the lease is not renewed and the warden cannot fence, so its guardian does."""
+    """Two faults at once: the lease is not renewed and the warden cannot fence, so its guardian
+    does."""
     cluster.witnesses(9)
     cluster.kill("warden-n1", signal.SIGSTOP)
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
@@ -160,7 +162,8 @@ def the_names_of_a_machine_that_is_switched_off_with_the_leader_run_elsewhere_in
 
 @scenario(short=True, lease_ms=3000, seconds=90)
 def a_follower_that_goes_with_a_node_makes_its_names_wait_no_longer(cluster):
-    """An agent that polls the lost server must switch to another before the new assignments are made."""
+    """An agent that polls the lost server must switch to another before the new assignments are
+    made."""
     cluster.witnesses(9)
     cluster.front = 2
     if cluster.leader() == 1:  # it is the first that the agents ask
@@ -240,7 +243,8 @@ def servers_whose_clocks_run_2_percent_faster_than_the_nodes_do_not_give_names_a
 def servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witness_sees_it(
     cluster,
 ):
-    """Far outside of what is promised: this shows that the census and the witness logs would see two at once."""
+    """Far outside of what is promised: this shows that the census and the witness logs would see
+    two at once."""
     cluster.witnesses(9, "stubborn")
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
     cluster.wires.mend()
@@ -303,5 +307,6 @@ def a_leader_whose_disk_is_full_hands_over_and_nothing_is_lost_nor_stands_still(
     for name, child in before.items():
         expect(now[name] == child or now[name][1] > child[1], f"{name} was {child}, is {now[name]}")
     remark(
-        f"{len(writer.acknowledged)} writes; names of a node moved after {took:.2f} s while its disk was full"
+        f"{len(writer.acknowledged)} writes; names of a node moved after {took:.2f} s while "
+        "its disk was full"
     )

@@ -1,6 +1,7 @@
-"""A cluster on machines of its own: each server and each agent has a network namespace with an address, a cgroup, and a wire to one
-switch (a bridge in the namespace of this process). Faults are set on the wires, on the machines and on their processes; nothing
-outside of this process's namespaces is touched. Needs root."""
+"""A cluster on machines of its own: each server and each agent has a network namespace with an
+address, a cgroup, and a wire to one switch (a bridge in the namespace of this process). Faults are
+set on the wires, on the machines and on their processes; nothing outside of this process's
+namespaces is touched. Needs root."""
 
 import os
 import shutil
@@ -17,14 +18,14 @@ from watch import Census, WitnessReader
 
 NET = "10.77.0"
 HTTP_PORT, RAFT_PORT = 4700, 4701
-KILL_BUDGET, START = (
-    0.5,
-    0.5,
-)  # seconds: K of the lease's arithmetic, and what placing and starting may take
+# Seconds: K of the lease's arithmetic, and what placing and starting may take.
+KILL_BUDGET = 0.5
+START = 0.5
 
 
 def cgroup_root():
-    """Where this process's own cgroup (v2) is in the file system; None where there is no such tree."""
+    """Where this process's own cgroup (v2) is in the file system; None where there is no such
+    tree."""
     with open("/proc/self/mountinfo", encoding="utf-8") as file:
         mounts = [line.split() for line in file]
     points = [fields[4] for fields in mounts if fields[fields.index("-") + 1] == "cgroup2"]
@@ -45,7 +46,8 @@ def why_not():
         return "there is no cgroup v2 tree that may be written"
     trial = (
         "ip link add name s1 type veth peer name eth0 && ip link add name br0 type bridge && "
-        "nft add table bridge trial && nft add chain bridge trial c '{ type filter hook forward priority 0; }' && "
+        "nft add table bridge trial && nft add chain bridge trial c '{ type filter hook forward "
+        "priority 0; }' && "
         "nft add rule bridge trial c iifname s1 numgen random mod 100 '<' 5 drop"
     )
     tried = subprocess.run(
@@ -63,7 +65,8 @@ def why_not():
 
 
 class Wires:
-    """The switch, and what goes wrong on it. Machines are known by their names, and so are their ports of the bridge."""
+    """The switch, and what goes wrong on it. Machines are known by their names, and so are their
+    ports of the bridge."""
 
     def __init__(self, forwarder, log):
         self.forwarder, self.log = forwarder, log
@@ -118,7 +121,8 @@ class Wires:
         call("nft", "-f", "-", input="\n".join(lines + ["}", "}", ""]))
 
     def sever(self, pairs, chance=100):
-        """Drops what goes from the first to the second of each pair (None: any), `chance` of 100 packets."""
+        """Drops what goes from the first to the second of each pair (None: any), `chance` of 100
+        packets."""
         self.rules += [(source, target, chance) for source, target in pairs]
         self._apply()
 
@@ -131,7 +135,8 @@ class Wires:
         self._apply()
 
     def slow_down(self, machine, *options):
-        """All that this machine sends and hears passes through a forwarder: delay, jitter (and so another order), duplicates."""
+        """All that this machine sends and hears passes through a forwarder: delay, jitter (and so
+        another order), duplicates."""
         outer, port = machine + "x", machine + "y"
         call("ip", "link", "set", "dev", machine, "nomaster")
         call("ip", "link", "add", "name", outer, "type", "veth", "peer", "name", port)
@@ -166,9 +171,11 @@ class Wires:
 
 
 class Machines(Cluster):
-    """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine → variables of its programs.
+    """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine →
+    variables of its programs.
     `sealed`: the servers use TLS, and each has files of its own (`credentials`).
-    `private_disks`: each machine has its data on a disk that no other sees, and does not see the folder `workspace`.
+    `private_disks`: each machine has its data on a disk that no other sees, and does not see the
+    folder `workspace`.
     """
 
     def __init__(
@@ -264,7 +271,10 @@ class Machines(Cluster):
                 self.data,
                 f"server-{machine[1:]}" if machine in self.servers else f"agent-{machine}",
             )
-            mount = 'for place in "$0" "$1"; do mkdir -p "$place" && mount -t tmpfs -o size=160m none "$place" || exit; done; shift; exec "$@"'
+            mount = (
+                'for place in "$0" "$1"; do mkdir -p "$place" && mount -t tmpfs -o size=160m none '
+                '"$place" || exit; done; shift; exec "$@"'
+            )
             enter += ["unshare", "--mount", "sh", "-c", mount, own, self.workspace]
         offset = self.offsets.get(machine)
         if offset:
@@ -324,7 +334,8 @@ class Machines(Cluster):
         harness.kill_all(self.members(machine), number)
 
     def power_off(self, *machines):
-        """Cuts the network before killing the processes, so that no peer sees a connection close."""
+        """Cuts the network before killing the processes, so that no peer sees a connection
+        close."""
         self.wires.cut(*machines)
         for machine in machines:
             with open(
@@ -335,7 +346,8 @@ class Machines(Cluster):
             self.program(machine).process.wait()
 
     def crash(self, unit):
-        """kill -9 of one program, as server-1, agent-n1 or warden-n1. Returns the pid that it had."""
+        """kill -9 of one program, as server-1, agent-n1 or warden-n1. Returns the pid that it
+        had."""
         return self.kill(unit, signal.SIGKILL)
 
     def leader(self):
@@ -360,7 +372,8 @@ class Machines(Cluster):
     # ------------------------------------------------------------ children
 
     def witnesses(self, count, *options, **fields):
-        """`count` names that write their log a hundred times a second, and may crash as often as they like."""
+        """`count` names that write their log a hundred times a second, and may crash as often as
+        they like."""
         fields = dict(
             {
                 "backoff": {"reset_after_ms": 100},
@@ -383,7 +396,8 @@ class Machines(Cluster):
         )
 
     def bound(self, leader=False):
-        """Seconds after the loss of a node in which its names run elsewhere; more when the leader went with it."""
+        """Seconds after the loss of a node in which its names run elsewhere; more when the leader
+        went with it."""
         return (
             (self.lease_ms / 1000 * 1.02 + KILL_BUDGET + START)
             * (1.5 if leader else 1.0)
@@ -391,7 +405,8 @@ class Machines(Cluster):
         )
 
     def await_moved(self, names, since_ns, limit):
-        """Waits until each of these names has been started after `since_ns`. Returns name → seconds from then to its start."""
+        """Waits until each of these names has been started after `since_ns`. Returns name → seconds
+        from then to its start."""
         found = {}
 
         def moved():
@@ -429,7 +444,8 @@ def destroy(cgroup):
 
 
 def scenario(short=False, seconds=60, **settings):
-    """Marks a function as a scenario; its name is the sentence that it shows. short: it belongs to ./runtests. The rest: Machines'."""
+    """Marks a function as a scenario; its name is the sentence that it shows. short: it belongs to
+    ./runtests. The rest: Machines'."""
 
     def mark(function):
         function = harness.scenario(seconds, **settings)(function)

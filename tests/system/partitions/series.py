@@ -67,7 +67,8 @@ def lose_node(cluster, node, server, how):
 
 
 def node_losses(cluster, options):
-    """Every second loss cuts the wire, the others switch the machine off. With the leader: its machine goes at the same moment."""
+    """Every second loss cuts the wire, the others switch the machine off. With the leader: its
+    machine goes at the same moment."""
     cluster.witnesses(NAMES)
     bound = cluster.bound(leader=options.with_leader)
     slowest, late = {"cut": [], "off": []}, 0
@@ -82,11 +83,13 @@ def node_losses(cluster, options):
         slowest[how].append(max(found.values()))
         late += slowest[how][-1] > bound
         say(
-            f"{number + 1:4d}  {how}  {node}{f' + s{server}' if server else '':5s}  {len(found)} names, the slowest after "
+            f"{number + 1:4d}  {how}  {node}{f' + s{server}' if server else '':5s}  {len(found)} "
+            "names, the slowest after "
             f"{slowest[how][-1]:.3f} s{'  LATE' if slowest[how][-1] > bound else ''}"
         )
     say(
-        f"\nlease {options.lease:g} s, {'with the leader, ' if options.with_leader else ''}loss → the slowest of its names runs elsewhere, "
+        f"\nlease {options.lease:g} s, {'with the leader, ' if options.with_leader else ''}loss → "
+        "the slowest of its names runs elsewhere, "
         f"bound {bound:.2f} s"
     )
     say("| loss | count | p50 | p99 | longest | within the bound |\n|---|---|---|---|---|---|")
@@ -97,7 +100,8 @@ def node_losses(cluster, options):
     ):
         if values:
             say(
-                f"| {what} | {len(values)} | {percentile(values, 0.5):.2f} s | {percentile(values, 0.99):.2f} s | {max(values):.2f} s | "
+                f"| {what} | {len(values)} | {percentile(values, 0.5):.2f} s | "
+                f"{percentile(values, 0.99):.2f} s | {max(values):.2f} s | "
                 f"{sum(value <= bound for value in values)} of {len(values)} |"
             )
     expect(late == 0, f"{late} of {options.count} losses took longer than {bound:.2f} s")
@@ -109,9 +113,10 @@ GRANT_S = 0.1  # from sending a renewal to its grant: barriers begin 50 ms apart
 
 
 def blip_s(lease_s):
-    """How long a cut of a node's wire is bridged for sure. The last grant that came through counts from a send up to T/5 (and the time
-    of a grant) before the cut; children are asked to end T/10 + T/4 before the lease does; and once the wire is whole, the try under way
-    has to time out (T/10), the next waits T/50 (50 ms at least) after a vain round, and is granted:
+    """How long a cut of a node's wire is bridged for sure. The last grant that came through counts
+    from a send up to T/5 (and the time of a grant) before the cut; children are asked to end T/10 +
+    T/4 before the lease does; and once the wire is whole, the try under way has to time out (T/10),
+    the next waits T/50 (50 ms at least) after a vain round, and is granted:
         T - T/10 - T/4 - T/5 - T/10 - max(T/50, 50 ms) - two grants"""
     return lease_s * (1 - 0.1 - 0.25 - 0.2 - 0.1) - max(lease_s / 50, 0.05) - 2 * GRANT_S
 
@@ -149,17 +154,15 @@ def blips(cluster, options):
 
 
 class Fault:
-    """One random fault: `apply` and `mend`; `with_server`: names may wait for an election too; `slack`: seconds beyond the bound, for
-    packets that are sent again."""
+    """One random fault: `apply` and `mend`; `with_server`: names may wait for an election too;
+    `slack`: seconds beyond the bound, for packets that are sent again."""
 
     def __init__(self, name, apply, mend, with_server=False, slack=0.0):
-        self.name, self.apply, self.mend, self.with_server, self.slack = (
-            name,
-            apply,
-            mend,
-            with_server,
-            slack,
-        )
+        self.name = name
+        self.apply = apply
+        self.mend = mend
+        self.with_server = with_server
+        self.slack = slack
 
 
 def halt(cluster, unit):
@@ -170,12 +173,11 @@ def halt(cluster, unit):
 
 
 def random_fault(cluster, dice):
-    """Chooses a fault that affects only a minority of the servers, so that the promises apply throughout."""
-    node, server, leader = (
-        dice.choice(cluster.agents),
-        dice.choice(cluster.servers),
-        f"s{cluster.wait_leader()}",
-    )
+    """Chooses a fault that affects only a minority of the servers, so that the promises apply
+    throughout."""
+    node = dice.choice(cluster.agents)
+    server = dice.choice(cluster.servers)
+    leader = f"s{cluster.wait_leader()}"
     other = dice.choice([machine for machine in cluster.servers if machine != leader])
     wires, number = cluster.wires, server[1:]
 
@@ -246,7 +248,8 @@ def random_fault(cluster, dice):
 
 
 def settle(cluster):
-    """Recovery as both the servers and the children's own records show it: a fenced child may not have been reported yet."""
+    """Recovery as both the servers and the children's own records show it: a fenced child may not
+    have been reported yet."""
     cluster.wait_ready()
     cluster.wait_all_running(NAMES, query="prefix=w-")
     wait_until(
@@ -257,7 +260,8 @@ def settle(cluster):
 
 
 def suffer(cluster, dice):
-    """Applies one fault and waits for recovery. Returns (fault, duration, names moved, longest time without a process, bound)."""
+    """Applies one fault and waits for recovery. Returns (fault, duration, names moved, longest time
+    without a process, bound)."""
     fault = random_fault(cluster, dice)
     before = {name: (child["node"], child["epoch"]) for name, child in cluster.places().items()}
     cluster.witness_reader.mark()
@@ -280,14 +284,14 @@ def random_round(cluster, number, dice, seconds):
         rows.append(suffer(cluster, dice))
         fault, lasted, moved, gap, bound = rows[-1]
         say(
-            f"      {fault.name} for {lasted:.1f} s: {moved} moved, longest without a process {gap:.2f} s of {bound:.2f} s"
+            f"      {fault.name} for {lasted:.1f} s: {moved} moved, "
+            f"longest without a process {gap:.2f} s of {bound:.2f} s"
             f"{'  LATE' if gap > bound else ''}"
         )
     writer.finish()
     writer.check()
-    for server in range(
-        1, cluster.server_count + 1
-    ):  # what was acknowledged is on every server, and nothing else is kept
+    # What was acknowledged is on every server, and nothing else is kept.
+    for server in range(1, cluster.server_count + 1):
         index = cluster.get("/v1/children?limit=1").index
         found = cluster.get(
             f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server
@@ -308,7 +312,8 @@ def random_round(cluster, number, dice, seconds):
 def random_rounds(cluster, options):
     cluster.witnesses(NAMES)
     say(
-        f"seed {options.seed}, lease {options.lease:g} s, {options.rounds} rounds of {options.seconds:g} s"
+        f"seed {options.seed}, lease {options.lease:g} s, "
+        f"{options.rounds} rounds of {options.seconds:g} s"
     )
     table, late = [], 0
     for number in range(1, options.rounds + 1):
@@ -319,11 +324,14 @@ def random_rounds(cluster, options):
         late += sum(row[3] > row[4] for row in rows)
         overlaps = len(cluster.census.overlaps) + len(cluster.witness_reader.overlaps)
         table.append(
-            f"| {number} | {'; '.join(row[0].name for row in rows)} | {sum(row[2] for row in rows)} | "
-            f"{max(row[3] for row in rows):.2f} s | {longest[0].name}: {longest[3]:.2f} of {longest[4]:.2f} s | {writes} | {overlaps} |"
+            f"| {number} | {'; '.join(row[0].name for row in rows)} | "
+            f"{sum(row[2] for row in rows)} | "
+            f"{max(row[3] for row in rows):.2f} s | {longest[0].name}: "
+            f"{longest[3]:.2f} of {longest[4]:.2f} s | {writes} | {overlaps} |"
         )
     say(
-        "\n| round | faults | names moved | longest without a process | nearest to its bound | writes acknowledged, all there | overlaps |"
+        "\n| round | faults | names moved | longest without a process | nearest to its bound | "
+        "writes acknowledged, all there | overlaps |"
     )
     say("|---|---|---|---|---|---|---|\n" + "\n".join(table))
     if late:

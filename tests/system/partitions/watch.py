@@ -1,5 +1,6 @@
-"""What is seen from outside of the machines. The witness logs: what each child wrote, with the one clock of the host. The census: which
-starts of which names have living processes, as the kernel's cgroups say, whether those processes can write or are halted."""
+"""What is seen from outside of the machines. The witness logs: what each child wrote, with the one
+clock of the host. The census: which starts of which names have living processes, as the kernel's
+cgroups say, whether those processes can write or are halted."""
 
 import collections
 import os
@@ -14,13 +15,13 @@ Start = collections.namedtuple("Start", "ns fence pid node")
 
 
 class WitnessReader:
-    """Reads the children's records incrementally. Keeps each name's starts, and its longest gap since `mark`."""
+    """Reads the children's records incrementally. Keeps each name's starts, and its longest gap
+    since `mark`."""
 
     def __init__(self, directory, offsets):
         self.directory = directory
-        self.offsets = {
-            node: int(seconds * 1e9) for node, seconds in offsets.items()
-        }  # of the clocks that the children read
+        # Of the clocks that the children read.
+        self.offsets = {node: int(seconds * 1e9) for node, seconds in offsets.items()}
         self._read, self._starts, self._last, self._gaps = {}, {}, {}, {}
         self.overlaps = []
 
@@ -66,7 +67,8 @@ class WitnessReader:
         return self.count_starts()
 
     def longest_gap(self):
-        """(seconds, name) without a process since the mark; a name that is gone still counts up to now."""
+        """(seconds, name) without a process since the mark; a name that is gone still counts up to
+        now."""
         self.read()
         gaps = [(gap / 1e9, name) for name, (gap, _) in self._gaps.items()]
         gaps += [((time.monotonic_ns() - last) / 1e9, name) for name, last in self._last.items()]
@@ -74,8 +76,8 @@ class WitnessReader:
 
 
 class Census(threading.Thread):
-    """Counts, some ten times a second, the starts of each name that have living processes. `may_overlap`: the names, also those that
-    are added later, of which two at once are no fault."""
+    """Counts, some ten times a second, the starts of each name that have living processes.
+    `may_overlap`: the names, also those that are added later, of which two at once are no fault."""
 
     def __init__(self, cgroup, agents, may_overlap, every=0.02):
         super().__init__(daemon=True)
@@ -103,7 +105,8 @@ class Census(threading.Thread):
         return found
 
     def _starts(self, directory, depth):
-        """The cgroups of starts below it; the warden's own, in which they are, is `depth` levels deep at most."""
+        """The cgroups of starts below it; the warden's own, in which they are, is `depth` levels
+        deep at most."""
         try:
             with os.scandir(directory) as entries:
                 places = [entry.path for entry in entries if entry.is_dir()]
@@ -118,7 +121,8 @@ class Census(threading.Thread):
     def run(self):
         while not self._ending.is_set():
             for name, places in self.living().items():
-                # Two processes that were seen one after the other count as overlapping only if the first is still alive.
+                # Two processes that were seen one after the other count as overlapping only if the
+                # first is still alive.
                 if len(places) > 1 and self._is_populated(places[0]):
                     key = (name, *(place[len(self.cgroup) + 1 :] for place in places[:2]))
                     self.overlaps[key] = self.overlaps.get(key, 0) + 1

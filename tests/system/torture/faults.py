@@ -19,7 +19,8 @@ def count(counts, what):
 
 
 class Faults:
-    """The base of each kind of fault. `counts`: fault → how often. `padding`: by how many bytes specs may be larger."""
+    """The base of each kind of fault. `counts`: fault → how often. `padding`: by how many bytes
+    specs may be larger."""
 
     padding = 0
 
@@ -98,8 +99,8 @@ class Kill(Faults):
 
 
 class Disk(Faults):
-    """Each directory on a small file system, which is filled and freed. Specs are large: libraft keeps segments of 8 MiB ready,
-    and notices a full disk when these have been used up."""
+    """Each directory on a small file system, which is filled and freed. Specs are large: libraft
+    keeps segments of 8 MiB ready, and notices a full disk when these have been used up."""
 
     padding = 30_000
 
@@ -144,7 +145,8 @@ class Disk(Faults):
             pass
 
     def await_notice(self, full, seconds):
-        """Waits until one of them reports its disk as full. Space that snapshots free is filled again."""
+        """Waits until one of them reports its disk as full. Space that snapshots free is filled
+        again."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             for server in full:
@@ -267,9 +269,8 @@ class Eio(Faults):
         times = self.dice.choice((1, 1, 3, 1_000_000))
         before = steering.hits()
         steering.set(kind, targets, self.dice.choice((0, 1, 5, 50, 300)), times)
-        if (
-            targets == METADATA or self.dice.random() < 0.25
-        ):  # an election: terms and votes are written
+        # An election: terms and votes are written.
+        if targets == METADATA or self.dice.random() < 0.25:
             leads = self.servers.leading()
             if leads is not None:
                 self.kill(leads)

@@ -1,4 +1,5 @@
-"""One follower is stopped for a long time under load: the leader's memory must not grow because of it."""
+"""One follower is stopped for a long time under load: the leader's memory must not grow because of
+it."""
 
 import time
 
@@ -6,8 +7,9 @@ from harness import expect, wait_until
 
 SAMPLE_SECONDS = 30
 STEADY_MINUTES = 2
-# What the leader may hold for its log: up to 16 MiB of entries since its newest snapshot, and as many kept behind it
-# (raft_node.h, snapshot_bytes). All else was there before: the tables of events and idempotency keys are filled first.
+# What the leader may hold for its log: up to 16 MiB of entries since its newest snapshot, and as
+# many kept behind it (raft_node.h, snapshot_bytes). All else was there before: the tables of events
+# and idempotency keys are filled first.
 GROWTH_MAX_KIB = 32 * 1024
 # Between the averages of the second and of the last quarter: what goes on growing would show here.
 DRIFT_MAX_KIB = 8 * 1024
@@ -54,7 +56,8 @@ def frozen_peer(torture, minutes):
     expect(tally.acknowledged > acknowledged, "nothing was written meanwhile")
     expect(
         max(samples) - before <= GROWTH_MAX_KIB,
-        f"the leader has grown by {max(samples) - before} KiB, more than the {GROWTH_MAX_KIB} KiB of its log: {samples}",
+        f"the leader has grown by {max(samples) - before} KiB, "
+        f"more than the {GROWTH_MAX_KIB} KiB of its log: {samples}",
     )
     quarter = max(1, len(samples) // 4)
     drift = average(samples[-quarter:]) - average(samples[quarter : 2 * quarter] or samples[:1])

@@ -1,5 +1,5 @@
-"""Three servers that are restarted when a failing disk ends them, and the comparison of their states: through the API while they
-run, and from their directories when they have ended."""
+"""Three servers that are restarted when a failing disk ends them, and the comparison of their
+states: through the API while they run, and from their directories when they have ended."""
 
 import json
 import os
@@ -43,7 +43,8 @@ class TendedServer(Server):
         return super().end(signal_number)
 
     def tend(self):
-        """Restarts it if it has ended by itself. Raises Ended unless a failing disk explains that."""
+        """Restarts it if it has ended by itself. Raises Ended unless a failing disk explains
+        that."""
         if not self.wanted or self.alive():
             self.ended_at = 0.0
             return
@@ -64,7 +65,8 @@ class TendedServer(Server):
         return self.metrics("brood_raft_commit_index", "brood_revision", "brood_leader")
 
     def holds(self, index):
-        """All children, as the bytes of the pages; this server's own state, once it has reached `index`."""
+        """All children, as the bytes of the pages; this server's own state, once it has reached
+        `index`."""
         pages, cursor = [], ""
         while True:
             page = self.get(f"/v1/children?stale&min_index={index}&limit=1000{cursor}", 20)
@@ -126,7 +128,8 @@ class Servers(Cluster):
             )
 
         revision = wait_until("a linearizable read is answered", current, 30 * self.slow, 0.05)
-        # libraft sends a snapshot that got lost, because its receiver had just ended, again after 30 s.
+        # libraft sends a snapshot that got lost, because its receiver had just ended, again after
+        # 30 s.
         return wait_until("all servers have applied the same index", rests, 100 * self.slow, 0.02)
 
     def tell(self):
@@ -136,18 +139,21 @@ class Servers(Cluster):
             try:
                 ready = server.get("/readyz", 2)
                 lines.append(
-                    f"server {server.number}: (commit index, revision, leads) {server.position()}, ready {ready}"
+                    f"server {server.number}: (commit index, revision, "
+                    f"leads) {server.position()}, ready {ready}"
                 )
             except (*UNREACHABLE, Failure) as error:
                 lines.append(
-                    f"server {server.number}: {error!r}, process {server.process and server.process.poll()}"
+                    f"server {server.number}: {error!r}, "
+                    f"process {server.process and server.process.poll()}"
                 )
         return lines
 
     # ------------------------------------------------------------ comparing
 
     def held(self, revision):
-        """name → (VALUE, generation, modify index), after it has been seen that all servers hold the same."""
+        """name → (VALUE, generation, modify index), after it has been seen that all servers hold
+        the same."""
         pages = [server.holds(revision) for server in self.all]
         for server, found in zip(self.all[1:], pages[1:]):
             if found != pages[0]:
@@ -165,7 +171,8 @@ class Servers(Cluster):
                     if items[0].get(name) != items[1].get(name)
                 )
                 raise Failure(
-                    f"servers 1 and {server.number} differ at revision {revision} in {len(names)} children: "
+                    f"servers 1 and {server.number} differ at revision {revision} in "
+                    f"{len(names)} children: "
                     f"{[[one.get(name) for one in items] for name in names[:2]]}"
                 )
         there = {}
@@ -193,13 +200,15 @@ class Servers(Cluster):
         return dict(line.split(None, 1) for line in done.stdout.splitlines())
 
     def compare_directories(self, place):
-        """All servers have ended: their directories make the same state, byte for byte, at the index that all had applied."""
+        """All servers have ended: their directories make the same state, byte for byte, at the
+        index that all had applied."""
         index, revision = place
         found = [self.check_directory(server, index) for server in self.all]
         for each in found:
             expect(
                 int(each["revision"]) == revision,
-                f"at index {index} a running server was at revision {revision}, its directory makes {found}",
+                f"at index {index} a running server was at revision {revision}, "
+                f"its directory makes {found}",
             )
         expect(
             len({each["sha256"] for each in found}) == 1,

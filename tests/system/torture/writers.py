@@ -1,12 +1,14 @@
-"""Many clients in one thread, over epoll: each writes names and counters of its own on connections that it keeps, repeats what
-may not have happened, and remembers what it was promised. What they remember is compared with what the servers hold.
+"""Many clients in one thread, over epoll: each writes names and counters of its own on connections
+that it keeps, repeats what may not have happened, and remembers what it was promised. What they
+remember is compared with what the servers hold.
 
 A writer does four things, in turn by its dice:
-- create: POST with an Idempotency-Key, under a name that is never used again
-- remove: DELETE of its oldest name; it must never be there again, whatever old requests are still under way
-- count: PUT of its counter under If-Match, with a value that is never used again; the generation tells how often it took effect
-- look: a linearizable read of its counter, or one of a server's own state with min_index; both must show the last change
-Some unknown outcomes are left unknown: such a write may be there or not, but not in turn."""
+- create: POST with an Idempotency-Key, under a name that is never used again - remove: DELETE of
+its oldest name; it must never be there again, whatever old requests are still under way - count:
+PUT of its counter under If-Match, with a value that is never used again; the generation tells how
+often it took effect - look: a linearizable read of its counter, or one of a server's own state with
+min_index; both must show the last change Some unknown outcomes are left unknown: such a write may
+be there or not, but not in turn."""
 
 import heapq
 import random
@@ -67,8 +69,8 @@ class Tally:
 
 
 class Writer:
-    """One client. Its methods are generators: they yield ("ask", server, bytes) and are sent an Answer, or None when none came;
-    or ("sleep", seconds)."""
+    """One client. Its methods are generators: they yield ("ask", server, bytes) and are sent an
+    Answer, or None when none came; or ("sleep", seconds)."""
 
     def __init__(self, number, servers, tally, seed, interval, padding):
         self.padding = padding  # bytes by which a spec may be larger than it need be
@@ -101,13 +103,14 @@ class Writer:
     @staticmethod
     def request(method, path, body="", headers=""):
         return (
-            f"{method} {path} HTTP/1.1\r\nHost: brood\r\nContent-Type: application/json\r\n{headers}"
+            f"{method} {path} HTTP/1.1\r\nHost: brood\r\nContent-Type: application/json\r\n"
+            f"{headers}"
             f"Content-Length: {len(body)}\r\n\r\n{body}"
         ).encode()
 
     def insist(self, request, patience=None):
-        """Repeats until the outcome is known. Returns the answer and how many outcomes were unknown; the answer is None
-        when an unknown outcome is to be left so."""
+        """Repeats until the outcome is known. Returns the answer and how many outcomes were
+        unknown; the answer is None when an unknown outcome is to be left so."""
         unknown = 0
         while True:
             answer = yield "ask", self.server, request
@@ -130,7 +133,10 @@ class Writer:
             if self.padding > 0
             else ""
         )
-        return f'{{"name":"{name}","command":["/bin/true"],"env":{{"VALUE":"{value}","PADDING":"{padding}"}},{NOWHERE}}}'
+        return (
+            f'{{"name":"{name}","command":["/bin/true"],"env":{{"VALUE":"{value}",'
+            f'"PADDING":"{padding}"}},{NOWHERE}}}'
+        )
 
     # ------------------------------------------------------------ what it does
 
@@ -171,7 +177,8 @@ class Writer:
         if answer.status != 201:
             self.fault(
                 self.tally.doubled if answer.status == 409 else self.tally.strange,
-                f"POST {name} after {unknown} unknown outcomes: {answer.status} {answer.body[:300]}",
+                f"POST {name} after {unknown} unknown outcomes: "
+                f"{answer.status} {answer.body[:300]}",
             )
             return
         self.tally.acknowledge(time.monotonic())
@@ -235,13 +242,11 @@ class Writer:
                 return
 
     def take_counter(self, answer, wrote):
-        """The counter in an answer must be the last known value, or one change later whose outcome was unknown. Its index also grows
-        when the child's state or reason changes."""
-        found, generation, index = (
-            answer.value,
-            answer.number(GENERATION),
-            answer.number(MODIFY_INDEX),
-        )
+        """The counter in an answer must be the last known value, or one change later whose outcome
+        was unknown. Its index also grows when the child's state or reason changes."""
+        found = answer.value
+        generation = answer.number(GENERATION)
+        index = answer.number(MODIFY_INDEX)
         if wrote is not None and found == wrote and generation == self.generation + 1:
             pass
         elif found == self.value and generation == self.generation:
@@ -251,7 +256,8 @@ class Writer:
             kind = self.tally.doubled if generation > self.generation + 1 else self.tally.lost
             self.fault(
                 kind,
-                f"{self.counter} is {found} at generation {generation}; {self.value} at generation {self.generation} "
+                f"{self.counter} is {found} at generation {generation}; "
+                f"{self.value} at generation {self.generation} "
                 f"was acknowledged, {self.doubts} may be: {answer.body[:600]}",
             )
         self.value, self.generation, self.index = found, generation, index
@@ -274,7 +280,8 @@ class Writer:
         if answer.status != 200:
             self.fault(
                 self.tally.lost if answer.status == 404 else self.tally.strange,
-                f"GET {self.counter}{query} of server {asked + 1}: {answer.status} {answer.body[:300]}",
+                f"GET {self.counter}{query} of server {asked + 1}: "
+                f"{answer.status} {answer.body[:300]}",
             )
             return
         found, generation = answer.value, answer.number(GENERATION)
@@ -284,15 +291,16 @@ class Writer:
             return  # the next write learns it
         self.fault(
             self.tally.lost,
-            f"GET {self.counter}{query} of server {asked + 1} shows {found} at generation {generation}; "
+            f"GET {self.counter}{query} of server {asked + 1} shows {found} at "
+            f"generation {generation}; "
             f"{self.value} at generation {self.generation} was acknowledged",
         )
 
     # ------------------------------------------------------------ what must be there
 
     def check(self, there, settled):
-        """`there`: name → (value, generation, modify index), of all that a server holds. `settled`: no request is under way
-        any more, so what was open is decided for good."""
+        """`there`: name → (value, generation, modify index), of all that a server holds. `settled`:
+        no request is under way any more, so what was open is decided for good."""
         counter = there.pop(self.counter, None)
         if counter is None:
             if self.generation > 0:
@@ -305,7 +313,8 @@ class Writer:
                 kind = self.tally.doubled if counter[1] > self.generation else self.tally.lost
                 self.fault(
                     kind,
-                    f"{self.counter} is {counter[0]} at generation {counter[1]}; {self.value} at generation "
+                    f"{self.counter} is {counter[0]} at generation {counter[1]}; "
+                    f"{self.value} at generation "
                     f"{self.generation} was acknowledged, {self.doubts} may be",
                 )
         if settled:

@@ -1,4 +1,5 @@
-"""In Chromium: what a page of another origin can do to a server on localhost, and the dashboard of a closed cluster."""
+"""In Chromium: what a page of another origin can do to a server on localhost, and the dashboard of
+a closed cluster."""
 
 import http.server
 import re
@@ -9,7 +10,8 @@ from webdriver import Browser
 
 # Each way in which a page can cause a request.
 FORM = """const frame = document.createElement('iframe'), form = document.createElement('form');
-          frame.name = form.target = `frame${frames.length}`; Object.assign(form, {action: url, method: '%s', enctype: '%s'});
+          frame.name = form.target = `frame${frames.length}`;
+          Object.assign(form, {action: url, method: '%s', enctype: '%s'});
           document.body.append(frame, form); form.submit();"""
 FETCH = "fetch(%s).catch(() => {});"
 TAG = "document.body.append(Object.assign(document.createElement('%s'), {src: url}));"
@@ -66,7 +68,8 @@ def foreign_page(cluster):
     def status(method, path):
         """Of a request that claims to come from brood itself."""
         return browser.run(
-            "return fetch(arguments[1], {method: arguments[0], headers: {'Sec-Brood-Program': '1'}})"
+            "return fetch(arguments[1], {method: arguments[0], headers: {'Sec-Brood-Program': "
+            "'1'}})"
             ".then((answer) => answer.status);",
             method,
             path,
@@ -75,10 +78,11 @@ def foreign_page(cluster):
     pid, stop = cluster.put(cluster.witness_spec("victim"))["pid"], "/v1/children/victim/stop"
     with Browser(flags=["--host-resolver-rules=MAP other.example 127.0.0.1"]) as browser:
         site = open_other_site(browser, 0)
+        # Another site, and another port of the same one.
         for host in (
             "other.example",
             "127.0.0.1",
-        ):  # another site, and another port of the same one
+        ):
             browser.open(f"http://{host}:{site.server_port}/")
             for way, script in WAYS.items():
                 before = refusals()
@@ -169,7 +173,8 @@ def signing_in(cluster, screenshot=None):
         shows("#event-list", "mail")
         expect_equal(actions("shop-web"), [], "a reader's buttons")
         kept = browser.run(
-            "return JSON.stringify([document.cookie, localStorage, sessionStorage, history.state, location, "
+            "return JSON.stringify([document.cookie, localStorage, sessionStorage, history.state, "
+            "location, "
             "document.documentElement.outerHTML, performance.getEntries()]);"
         )
         expect(

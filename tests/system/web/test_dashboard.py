@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""The dashboard in a real browser against a real cluster; prints one line a check, exits 1 when one fails.
+"""The dashboard in a real browser against a real cluster; prints one line a check, exits 1 when one
+fails.
   test_dashboard.py [--server URL] [--screenshots DIRECTORY]
-It makes children of its own (dash-…) and removes them again. The cluster's nodes must be on this machine: children are killed."""
+It makes children of its own (dash-…) and removes them again. The cluster's nodes must be on this
+machine: children are killed."""
 
 import argparse
 import json
@@ -160,7 +162,8 @@ def a_node_that_somebody_took_away_is_not_missing(trial):
         "import('/problems.js').then((module) => { window.nodesFact = module.nodesFact; });"
     )
     trial.browser.wait(
-        "return window.nodesFact?.(['ready', 'lost', 'drained', 'left'].map((state) => ({state}))) === arguments[0];",
+        "return window.nodesFact?.(['ready', 'lost', 'drained', "
+        "'left'].map((state) => ({state}))) === arguments[0];",
         "1/2 nodes ready, 1 drained, 1 left",
         what="the header tells of nodes that were taken away",
     )
@@ -170,7 +173,8 @@ def a_node_that_somebody_took_away_is_not_missing(trial):
 def it_shows_every_node_and_server_and_marks_the_leader(trial):
     nodes = sorted(node["name"] for node in trial.api.ask("GET", "/v1/nodes")["items"])
     trial.browser.wait(
-        "const shown = [...document.querySelectorAll('#node-list .card-name')].map((name) => name.textContent);"
+        "const shown = [...document.querySelectorAll('#node-list .card-name')].map((name) => "
+        "name.textContent);"
         "return JSON.stringify(shown.sort()) === JSON.stringify(arguments[0]);",
         nodes,
         what=f"the nodes {nodes} are shown",
@@ -304,7 +308,8 @@ def the_log_is_shown_and_followed(trial):
     trial.wait_text("#drawer .log-status", "Live")
     last = browser.text("#drawer .log").split()[-1]
     browser.wait(
-        "return document.querySelector('#drawer .log').textContent.trim().split(/\\s+/).pop() !== arguments[0];",
+        "return document.querySelector('#drawer .log').textContent.trim().split(/\\s+/).pop() "
+        "!== arguments[0];",
         last,
         what="new lines arrive",
     )
@@ -461,7 +466,10 @@ def a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
 
 @check
 def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
-    crash = f"if [ $BROOD_NAME = dash-web-1 ]; then echo '{MARKUP}'; echo no such column: price; exit 3; fi"
+    crash = (
+        f"if [ $BROOD_NAME = dash-web-1 ]; then echo '{MARKUP}'; echo no such column: price; "
+        "exit 3; fi"
+    )
     card = roll_out(trial, crash, stable_ms=1000, on_failure="pause")[1]
     trial.wait_text(f"{card} .state", "paused", seconds=30)
     trial.wait_text(f"{card} .deployment-count", "1 of 3")
@@ -502,7 +510,8 @@ def it_fits_a_phone_and_both_schemes(trial):
 
 @check
 def nothing_was_written_to_the_console(trial):
-    # Chromium also writes down each refused request; the two that the checks above provoked are in order.
+    # Chromium also writes down each refused request; the two that the checks above provoked are in
+    # order.
     provoked = (
         "/dash-sleeper/move - Failed to load",
         "/dash-broken - Failed to load",
@@ -563,8 +572,10 @@ def many_rows_cost_a_window_of_them(trial):
             for child in trial.api.ask("GET", "/v1/children?limit=1000")["items"]
         )[-1]
         browser.wait(
-            "scrollTo(0, document.body.scrollHeight);"  # the deployment above the table changes its height
-            'return document.querySelector(`#children-body tr[data-name="${arguments[0]}"]`) !== null;',
+            # The deployment above the table changes its height.
+            "scrollTo(0, document.body.scrollHeight);"
+            "return document.querySelector(`#children-body "
+            'tr[data-name="${arguments[0]}"]`) !== null;',
             last,
             what="the last row is there when scrolled to",
         )

@@ -33,7 +33,8 @@ class WebDriverError(Exception):
 
 
 class Browser:
-    """One Chromium with a fresh profile, driven by a chromedriver of its own. Use it in a `with`."""
+    """One Chromium with a fresh profile, driven by a chromedriver of its own. Use it in a
+    `with`."""
 
     def __init__(self, port=0, flags=()):
         self.flags = flags
@@ -158,7 +159,8 @@ class Browser:
 
     def text(self, selector):
         return self.run(
-            "const node = document.querySelector(arguments[0]); return node ? node.textContent : '';",
+            "const node = document.querySelector(arguments[0]); return node ? node.textContent : "
+            "'';",
             selector,
         )
 

@@ -12,7 +12,8 @@ from harness import expect, expect_equal, process_alive, remark, scenario, wait_
 
 
 def witnesses(cluster, count, *options, **fields):
-    """A witness runs once it is executed, and has set up its signals once it has said that it started."""
+    """A witness runs once it is executed, and has set up its signals once it has said that it
+    started."""
     cluster.apply([cluster.witness_spec("w", *options, count=count, **fields)])
     children = cluster.wait_all_running(count)
     wait_until(
@@ -211,9 +212,8 @@ def command_beside(cluster, unit):
 @scenario(servers=1, agents=1, restart=False, seconds=60)
 def an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster):
     cluster.put(cluster.witness_spec("web", "beat=0"))
-    log, records = pathlib.Path(cluster.data, "agent-n1.log"), pathlib.Path(
-        cluster.data, "agent-n1", "children.records"
-    )
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    records = pathlib.Path(cluster.data, "agent-n1", "children.records")
     command = command_beside(cluster, "warden-n1")
     halted = cluster.kill("agent-n1", signal.SIGSTOP)
     os.kill(cluster.child("web")["pid"], signal.SIGKILL)  # news that it will want to record
@@ -384,7 +384,8 @@ def a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(cluster):
 
 @scenario(servers=1, agents=1, lease_ms=10000, restart=False, seconds=60)
 def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluster):
-    """The leader moves the children as soon as it has the report, so the next agent must start none."""
+    """The leader moves the children as soon as it has the report, so the next agent must start
+    none."""
     witnesses(cluster, 1, "beat=50")
     [lease] = pathlib.Path(cluster.data).glob("*/lease")
     agent = cluster.pid("agent-n1")
@@ -404,8 +405,8 @@ def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluste
 
 @scenario(servers=1, agents=2, seconds=60)
 def a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
-    """Of two ids in two files an operator takes the wrong one: his node must not be emptied. Both at once, as a service manager
-    signals a whole control group, are a leave that is told."""
+    """Of two ids in two files an operator takes the wrong one: his node must not be emptied. Both
+    at once, as a service manager signals a whole control group, are a leave that is told."""
     children = witnesses(cluster, 6, "beat=50")
     before = {child["spec"]["name"]: (child["node"], child["pid"]) for child in children}
     expect(any(node == "n1" for node, _ in before.values()), "nothing runs on n1")
@@ -443,8 +444,9 @@ def a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
 
 @scenario(servers=1, agents=1, seconds=60)
 def an_end_that_cannot_be_written_down_is_not_told(cluster):
-    """The agent's disk takes nothing more, not even in place (as one that is merely full would), and a child ends. A successor
-    that read the old record would start it here, whoever else was told to run it by then: so nobody is told before that.
+    """The agent's disk takes nothing more, not even in place (as one that is merely full would),
+    and a child ends. A successor that read the old record would start it here, whoever else was
+    told to run it by then: so nobody is told before that.
     """
     cluster.put(cluster.witness_spec("w", "beat=100"))
     agent = cluster.pid("agent-n1")
@@ -501,8 +503,8 @@ def a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
 
 @scenario(servers=1, agents=2, restart=False, seconds=60)
 def a_leave_that_cannot_be_written_down_is_not_told(cluster):
-    """With the old lease still on its disk the agent's successor could start what others run by then: the names wait for
-    the lease's end."""
+    """With the old lease still on its disk the agent's successor could start what others run by
+    then: the names wait for the lease's end."""
     cluster.apply([cluster.witness_spec("w", "beat=50", count=4)])
     cluster.wait_all_running(4)
     agent, warden = cluster.pid("agent-n1"), cluster.pid("warden-n1")
@@ -541,6 +543,5 @@ def an_agent_leaves_although_another_process_holds_the_output_of_a_child(cluster
     child = cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
     with open(f"/proc/{child['pid']}/fd/1", "wb"):
         warden = cluster.kill("warden-n1", signal.SIGTERM)
-        wait_until(
-            "the warden has left", lambda: not process_alive(warden), 12
-        )  # it kills a hung agent after 15 s at the earliest
+        # It kills a hung agent after 15 s at the earliest.
+        wait_until("the warden has left", lambda: not process_alive(warden), 12)

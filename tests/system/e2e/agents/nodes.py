@@ -99,7 +99,8 @@ def a_thousand_children_in_one_apply(cluster):
     children = cluster.wait_all_running(1000, 60)
     took = time.monotonic() - began
     remark(
-        f"applied in {applied * 1000:.0f} ms, all running after {took:.2f} s: {1000 / took:.0f} a second"
+        f"applied in {applied * 1000:.0f} ms, all running after {took:.2f} s: "
+        f"{1000 / took:.0f} a second"
     )
     spread = {node: sum(child["node"] == node for child in children) for node in ("n1", "n2", "n3")}
     expect(max(spread.values()) - min(spread.values()) <= 2, f"not spread: {spread}")

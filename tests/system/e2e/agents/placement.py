@@ -1,4 +1,5 @@
-"""Placement over time: rebalancing, nodes that are set aside, an agent that leaves; and names of what brood does not run."""
+"""Placement over time: rebalancing, nodes that are set aside, an agent that leaves; and names of
+what brood does not run."""
 
 import json
 import os
@@ -154,9 +155,9 @@ def a_rebalance_names_its_moves_although_they_begin_before_it_answers(cluster):
         os.waitid(os.P_PID, server.process.pid, os.WSTOPPED)
     connection = connect(leader.http, 10 * cluster.slow)
     connection.request("POST", "/v1/rebalance")
-    for _ in range(
-        2
-    ):  # its one HTTP thread has read the request no later than in the turn that answers the first of these
+    # Its one HTTP thread has read the request no later than in the turn that answers the first of
+    # these.
+    for _ in range(2):
         leader.get("/livez")
     with leader.thread_halted("http"):
         for server in followers:
@@ -247,7 +248,8 @@ def a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
 
 @scenario(servers=1, agents=2, seconds=90)
 def a_changed_placement_moves_what_may_not_stay(cluster):
-    """The plan says so first. A node that gets other labels stops nobody: what runs there names the command that moves it."""
+    """The plan says so first. A node that gets other labels stops nobody: what runs there names the
+    command that moves it."""
     for node, zone in (("n1", "a"), ("n2", "b")):
         cluster.api("PATCH", f"/v1/nodes/{node}", {"labels": {"zone": zone}})
 
@@ -294,7 +296,8 @@ def a_changed_placement_moves_what_may_not_stay(cluster):
 
 @scenario(servers=1, agents=1, seconds=90)
 def a_name_that_is_removed_is_waited_for(cluster):
-    """What is removed may take its time to stop; who makes it again at once does not have to know."""
+    """What is removed may take its time to stop; who makes it again at once does not have to
+    know."""
     slow = cluster.witness_spec("web", f"stop-ms={int(2000 * cluster.slow)}", shutdown_ms=30000)
     cluster.put(slow)
     wait_until("it takes the signal", lambda: cluster.starts("web"), 10 * cluster.slow)

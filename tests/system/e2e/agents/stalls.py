@@ -18,7 +18,8 @@ STILL_SECONDS = int(os.environ.get("BROOD_STILL_SECONDS", 10))  # how long a sta
 
 @contextlib.contextmanager
 def halted_thread(thread):
-    """Halts one thread of a process, as a debugger does; the others go on. False where that is not allowed."""
+    """Halts one thread of a process, as a debugger does; the others go on. False where that is not
+    allowed."""
     libc = ctypes.CDLL(None, use_errno=True)
     attach, detach, wait_for_threads = 16, 17, 0x40000000
     halted = libc.ptrace(attach, thread, None, None) == 0
@@ -54,9 +55,8 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         expect(
             cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
         )
-        while time.monotonic() < began + max(
-            STILL_SECONDS, 4 * cluster.lease_ms / 1000
-        ):  # the lease would have ended long since
+        # The lease would have ended long since.
+        while time.monotonic() < began + max(STILL_SECONDS, 4 * cluster.lease_ms / 1000):
             expect(process_alive(child["pid"]), "the child was ended, for its agent hangs")
             time.sleep(0.1)
         expect_equal(cluster.node(name)["state"], "ready", "the node's state")
@@ -72,7 +72,8 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
 
 
 def with_disk_of_its_own(cluster, name):
-    """Starts the cluster anew with a file system for this agent's data alone. None: that cannot be had here."""
+    """Starts the cluster anew with a file system for this agent's data alone. None: that cannot be
+    had here."""
     new_mounts = 0x20000
     if (
         os.geteuid() != 0
@@ -82,9 +83,8 @@ def with_disk_of_its_own(cluster, name):
         return None
     cluster.stop()
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-    image, disk = os.path.join(cluster.directory, "image"), os.path.join(
-        cluster.directory, "data", f"agent-{name}"
-    )
+    image = os.path.join(cluster.directory, "image")
+    disk = os.path.join(cluster.directory, "data", f"agent-{name}")
     shutil.rmtree(disk)
     os.mkdir(disk, 0o711)
     with open(image, "wb") as file:
@@ -162,12 +162,11 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
 
 @scenario(servers=1, agents=1, seconds=120)
 def a_slow_disk_slows_a_burst_of_starts_and_fails_none(cluster):
-    steering, slow, other_files, count = (
-        os.path.join(cluster.directory, "steering"),
-        5,
-        8,
-        40,
-    )  # see failing_disk.c
+    # See failing_disk.c.
+    steering = os.path.join(cluster.directory, "steering")
+    slow = 5
+    other_files = 8
+    count = 40
     with open(steering, "wb") as file:
         file.write(struct.pack("=4I", slow, other_files, 0, 2**31).ljust(4096, b"\0"))
     cluster.stop()
@@ -226,11 +225,9 @@ def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(clus
     if disk is None:
         remark("a disk of its own cannot be had here")
         return
-    count, gate, done = (
-        1000,
-        os.path.join(cluster.directory, "gate"),
-        os.path.join(cluster.directory, "done"),
-    )
+    count = 1000
+    gate = os.path.join(cluster.directory, "gate")
+    done = os.path.join(cluster.directory, "done")
     script = 'flock -s "$1" cat "$1"; echo >>"$2"; exec sleep 100000'
     with open(gate, "wb") as closed, open(done, "wb"):
         closed.write(b"line\n" * 40000)
@@ -272,7 +269,8 @@ def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(clus
     expect_equal(cluster.pid("agent-n1"), agent, "the agent's process")
     grown_mib = peak_memory_mib(agent) - before_mib
     remark(f"the agent grew by {grown_mib:.0f} MiB")
-    # LIMIT_OUTPUT_BYTES and a share for each are 80 MiB, in buffers that grow by doubling. A sanitizer keeps what is freed.
+    # LIMIT_OUTPUT_BYTES and a share for each are 80 MiB, in buffers that grow by doubling. A
+    # sanitizer keeps what is freed.
     expect(grown_mib < 160 or has_sanitizer(agent), f"the agent grew by {grown_mib:.0f} MiB")
 
 
@@ -356,7 +354,8 @@ AWAY = """
 #include <nss.h>
 #include <grp.h>
 #include <unistd.h>
-enum nss_status _nss_away_initgroups_dyn(const char *user, gid_t group, long *start, long *size, gid_t **groups, long limit, int *error)
+enum nss_status _nss_away_initgroups_dyn(const char *user, gid_t group, long *start, long *size,
+                                         gid_t **groups, long limit, int *error)
 {
     sleep(%d);
     *error = ENOENT;
@@ -366,7 +365,8 @@ enum nss_status _nss_away_initgroups_dyn(const char *user, gid_t group, long *st
 
 
 def with_silent_directory_server(cluster, seconds):
-    """Starts the cluster anew where groups come from a server as well that answers so late. False: that cannot be had here."""
+    """Starts the cluster anew where groups come from a server as well that answers so late. False:
+    that cannot be had here."""
     new_mounts = 0x20000
     if (
         os.geteuid() != 0

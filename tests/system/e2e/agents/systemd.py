@@ -9,7 +9,8 @@ from harness import expect, expect_equal, free_port, process_alive, scenario, wa
 
 
 class Service:
-    """One of brood's commands as systemd would start it: settings in a file, and a socket for its notices."""
+    """One of brood's commands as systemd would start it: settings in a file, and a socket for its
+    notices."""
 
     def __init__(self, cluster, command, settings):
         base = os.path.join(cluster.directory, "service-" + command)

@@ -15,7 +15,8 @@ def with_fields(**fields):
 
 DEEP = "[" * 5000 + "]" * 5000
 
-# (what, method, path, body, headers, status, code, field or None where none is to blame, word of the detail)
+# (what, method, path, body, headers, status, code, field or None where none is to blame, word of
+# the detail)
 BODIES = [
     ("an empty body", "", None, "invalid", None),
     ("not JSON", "hello", "", "invalid", None),
@@ -746,7 +747,8 @@ def clients_that_wait_or_stall_hold_up_nobody(cluster):
         connection = socket.create_connection(("127.0.0.1", cluster.port), timeout=3)
         if i % 3 == 0:
             connection.sendall(
-                b"PUT /v1/children/slow HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{"
+                b"PUT /v1/children/slow HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
+                b"Content-Length: 100\r\n\r\n{"
             )
         elif i % 3 == 1:
             connection.sendall(

@@ -314,9 +314,10 @@ def without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     leader = cluster.leader()
     left = 1 + leader % 3
+    # It knows the child, too.
     cluster.api(
         "GET", f"/v1/children/c?stale&min_index={cluster.get('/v1/children/c').index}", server=left
-    )  # it knows the child, too
+    )
     for server in (leader, 1 + left % 3):
         cluster.kill(f"server-{server}")
     wait_until(
@@ -360,9 +361,8 @@ def without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
         f"readyz: {ready}",
     )
     commands = (("ps",), ("stop", "c"), ("cluster",), ("-o", "json", "cluster"))
-    with concurrent.futures.ThreadPoolExecutor(
-        len(commands)
-    ) as pool:  # each hopes for a leader for some seconds
+    # Each hopes for a leader for some seconds.
+    with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
         done = list(pool.map(lambda arguments: cluster.run(*arguments, server=left), commands))
     for arguments, one in zip(commands, done):
         expect(one.returncode == 8 and "leader" in one.stderr, f"{arguments}: {one}")

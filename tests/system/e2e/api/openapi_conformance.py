@@ -1,4 +1,5 @@
-"""docs/openapi.yaml against running servers. tests/system/openapi has the linter and the generated client."""
+"""docs/openapi.yaml against running servers. tests/system/openapi has the linter and the generated
+client."""
 
 import os
 import signal
@@ -18,7 +19,8 @@ RUNNING = {"wait": "running", "stable_ms": 0}
 TOO_SOON = {"wait": "running", "stable_ms": 600000, "timeout_ms": 1}
 SUCCESS = (200, 201, 202, 204)
 ABSENT = {"name": "77", "group": "nobody", "id": "d-99999", "sha256": "0" * 64, "file": "none.js"}
-# Described answers that the first scenario does not provoke, and what each would take. Any other that it misses is a failure.
+# Described answers that the first scenario does not provoke, and what each would take. Any other
+# that it misses is a failure.
 NOT_PROVOKED = {
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
@@ -78,7 +80,8 @@ def furnish(api, cluster):
 
 
 def exercise(api, operation_id, status, body=None, **given):
-    """Sends the example with each value of each query parameter, a write as a dry run. Then as it is given, in earnest."""
+    """Sends the example with each value of each query parameter, a write as a dry run. Then as it
+    is given, in earnest."""
     operation = api.operations[operation_id]
     trial = given | ({"dry_run": True} if "dry_run" in operation.query else {})
     for name, parameter in operation.query.items():
@@ -255,7 +258,8 @@ def children(api):
 
 
 def removals(api):
-    """A child that ignores its stop signal holds itself and its supervisor in the middle of their removal."""
+    """A child that ignores its stop signal holds itself and its supervisor in the middle of their
+    removal."""
     exercise(api, "putSupervisor", 200)
     stubborn = SLEEP | {"supervisor": "shop", "stop_signal": "SIGCONT", "shutdown_ms": -1}
     pid = api("putChild", 201, stubborn, name="stubborn", **RUNNING).json["pid"]
@@ -328,11 +332,12 @@ def servers(api):
 
 
 def crowds(api):
+    # And `absent`.
     api(
         "applyManifest",
         200,
         {"children": [NOWHERE | {"name": "many", "count": 1000, "groups": ["web"]}]},
-    )  # and `absent`
+    )
     for name in ("publishToGroup", "callGroup"):
         api(name, 409)
 
@@ -368,9 +373,8 @@ def outages(api, cluster, own):
 @scenario(kind=Cluster, agents=1, seconds=90)
 def every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
     """Through a follower, so that each answer has also been forwarded."""
-    follower = max(
-        set(cluster.numbers()) - {cluster.wait_leader()}
-    )  # so that a transfer must pass over the dead server
+    # So that a transfer must pass over the dead server.
+    follower = max(set(cluster.numbers()) - {cluster.wait_leader()})
     with Api(cluster, follower) as api:
         furnish(api, cluster)
         for part in (
@@ -389,22 +393,22 @@ def every_operation_parameter_example_and_error_of_openapi_is_as_described(clust
         ):
             part(api)
         outages(api, cluster, follower)
+        # 401: the next scenario
         described = {
             (name, int(status))
             for name, operation in api.operations.items()
             for status in operation.responses
             if status not in ("default", "401")
-        }  # 401: the next scenario
+        }
         excused = {
             (name, status) for (status, _), names in NOT_PROVOKED.items() for name in names.split()
         }
         for name, status in sorted((described - api.seen) ^ excused):
-            api.fault(
-                api.operations[name],
-                f"{status} is {'needlessly in NOT_PROVOKED' if (name, status) in excused else 'never answered'}",
-            )
+            why = "needlessly in NOT_PROVOKED" if (name, status) in excused else "never answered"
+            api.fault(api.operations[name], f"{status} is {why}")
     remark(
-        f"{len(api.operations)} operations, {len(described & api.seen)} of {len(described)} described answers seen"
+        f"{len(api.operations)} operations, {len(described & api.seen)} of {len(described)} "
+        "described answers seen"
     )
 
 
@@ -423,7 +427,8 @@ def the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
 
 @scenario(kind=Cluster, servers=1, agents=1, seconds=120)
 def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
-    """The first round fills the allocator's pools; memory is compared over the others, of which there are BROOD_MALFORMED_ROUNDS."""
+    """The first round fills the allocator's pools; memory is compared over the others, of which
+    there are BROOD_MALFORMED_ROUNDS."""
     server = cluster.server(1)
     with Api(cluster, 1) as api:
         furnish(api, cluster)
@@ -458,7 +463,8 @@ def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluste
             )
         resident_kib.append(server.rss_kib())
     expect_equal(cluster.events(before), [], "what has happened")
-    # A write to a name that does not exist is refused by a log entry, which stays in memory until a snapshot.
+    # A write to a name that does not exist is refused by a log entry, which stays in memory until a
+    # snapshot.
     entries = cluster.get("/v1/cluster").index - warm
     # A sanitizer keeps what is freed, and reports leaks itself.
     expect(
@@ -466,5 +472,6 @@ def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluste
         f"the server grows: {resident_kib} KiB",
     )
     remark(
-        f"{len(cases)} requests; KiB after each round: {resident_kib}, with {entries} more log entries"
+        f"{len(cases)} requests; KiB after each round: {resident_kib}, "
+        f"with {entries} more log entries"
     )

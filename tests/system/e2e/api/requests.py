@@ -1,4 +1,5 @@
-"""The conventions of the API against a real cluster: forwarding, blocking queries, events, conditions, logs."""
+"""The conventions of the API against a real cluster: forwarding, blocking queries, events,
+conditions, logs."""
 
 import http.client
 import json
@@ -275,7 +276,8 @@ def logs_are_told_and_followed_through_any_server(cluster):
             "command": [
                 "/bin/sh",
                 "-c",
-                "echo first; echo oops >&2; i=0; while :; do i=$((i+1)); echo line $i; sleep 0.1; done",
+                "echo first; echo oops >&2; i=0; while :; do i=$((i+1)); echo line $i; sleep 0.1; "
+                "done",
             ],
         }
     )
@@ -337,7 +339,8 @@ def whereis_tells_the_place_and_whether_a_fence_is_current(cluster):
 
 @scenario(seconds=60)
 def a_read_that_waits_for_a_revision_never_shows_an_older_one(cluster):
-    """A server that has just been started again tells those who wait that they have missed something; this does not end their wait."""
+    """A server that has just been started again tells those who wait that they have missed
+    something; this does not end their wait."""
     for name in ("a", "b", "c"):
         cluster.put(
             {"name": name, "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}},

@@ -1,4 +1,5 @@
-"""Readiness, health and what a child says of itself: real daemons, on NOTIFY_SOCKET, HTTP, TCP and by commands."""
+"""Readiness, health and what a child says of itself: real daemons, on NOTIFY_SOCKET, HTTP, TCP and
+by commands."""
 
 import os
 import shutil
@@ -259,7 +260,8 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     script = os.path.join(cluster.directory, "check")
     with open(script, "w", encoding="ascii") as file:
         file.write(
-            f'#!/bin/sh\ntest -n "$BROOD_FENCE" && test ! -e {cluster.directory}/ill && : >{script}.passed.$BROOD_FENCE\n'
+            f'#!/bin/sh\ntest -n "$BROOD_FENCE" && test ! -e {cluster.directory}/ill && : '
+            f">{script}.passed.$BROOD_FENCE\n"
         )
     os.chmod(script, 0o755)
     specs = {
@@ -276,7 +278,8 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
             ready={"type": "notify"},
             health={"type": "notify", "interval_ms": 300, "failures": 3},
         ),
-        # It ends well when it is told to, which a transient child is not started again for, unless a check has failed.
+        # It ends well when it is told to, which a transient child is not started again for, unless
+        # a check has failed.
         "command": daemon(
             cluster,
             "command",
@@ -342,7 +345,8 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     )
 
 
-# Waits for a port until it is free, then serves it from a process of its own session, as another user where that is possible.
+# Waits for a port until it is free, then serves it from a process of its own session, as another
+# user where that is possible.
 LATE_SERVER = r"""
 import os, socket, sys, time
 server = socket.socket()
@@ -368,12 +372,12 @@ while True:
 
 @scenario(servers=1, agents=1, seconds=90)
 def a_port_counts_once_the_child_itself_listens_there(cluster):
-    """A server that somebody forgot to stop answers for no child; nor does what it has at one address keep a child from another."""
+    """A server that somebody forgot to stop answers for no child; nor does what it has at one
+    address keep a child from another."""
     forgotten = socket.create_server(("127.0.0.1", 0))
     port = forgotten.getsockname()[1]
-    server = (
-        LATE_SERVER if cluster.has_cgroups() else LATE_SERVER.replace("os.setsid()", "")
-    )  # only a cgroup finds it in another session
+    # Only a cgroup finds it in another session.
+    server = LATE_SERVER if cluster.has_cgroups() else LATE_SERVER.replace("os.setsid()", "")
     spec = {
         "name": "web",
         "command": ["/usr/bin/python3", "-c", server, "127.0.0.1", str(port)],
@@ -421,7 +425,10 @@ def a_port_counts_once_the_child_itself_listens_there(cluster):
 @scenario(servers=1, agents=1)
 def who_has_a_port_at_one_address_is_told_when_a_child_ends_without_it(cluster):
     """Before its start nobody knows which address it wants."""
-    code = "import socket,sys; socket.create_server((sys.argv[1], int(sys.argv[2])), family=int(sys.argv[3])).accept()"
+    code = (
+        "import socket,sys; socket.create_server((sys.argv[1], int(sys.argv[2])), "
+        "family=int(sys.argv[3])).accept()"
+    )
     for host, family in (("127.0.0.1", socket.AF_INET), ("::1", socket.AF_INET6)):
         with socket.create_server((host, 0), family=family) as other:
             port = other.getsockname()[1]
@@ -449,9 +456,8 @@ def a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
     helpers = os.path.join(cluster.directory, "helpers")
     open(helpers, "w", encoding="ascii").close()
     script = os.path.join(cluster.directory, "check")
-    with open(
-        script, "w", encoding="ascii"
-    ) as file:  # without #!, as the command of a child may be
+    # Without #!, as the command of a child may be.
+    with open(script, "w", encoding="ascii") as file:
         file.write(
             f"setsid sh -c 'echo $$ >>{helpers}; touch {helpers}.$0; exec sleep 600' $$ &\n"
             f"until test -e {helpers}.$$; do sleep 0.01; done\n"
@@ -550,7 +556,8 @@ def one_that_is_no_process_of_the_child_is_not_believed(cluster):
 
 @scenario(servers=1, agents=1)
 def programs_that_know_systemd_need_no_change(cluster):
-    """Those that are there: dbus-daemon, and systemd-notify in a script, which waits until it was heard."""
+    """Those that are there: dbus-daemon, and systemd-notify in a script, which waits until it was
+    heard."""
     tried = []
     if shutil.which("dbus-daemon"):
         tried.append("bus")
@@ -625,9 +632,8 @@ def a_hundred_checked_children_write_nothing_while_nothing_changes(cluster):
             },
         }
     )
-    cluster.api(
-        "POST", "/v1/apply?wait=running", {"children": children}, timeout=60
-    )  # its deployment writes until it has ended
+    # Its deployment writes until it has ended.
+    cluster.api("POST", "/v1/apply?wait=running", {"children": children}, timeout=60)
     cluster.wait_all_running(101, seconds=60)
     before = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
 

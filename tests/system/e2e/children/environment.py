@@ -1,4 +1,5 @@
-"""What a process finds when it begins: its user's surroundings, and none of the agent's privileges."""
+"""What a process finds when it begins: its user's surroundings, and none of the agent's
+privileges."""
 
 import json
 import os
@@ -8,8 +9,10 @@ from harness import expect, expect_equal, scenario, wait_until
 
 TELL = """
 import json, os, signal, sys
-seen = {"env": {name: os.environ.get(name) for name in ("HOME", "USER", "LOGNAME", "SHELL", "LANG", "BROOD_NAME")},
-        "score": int(open("/proc/self/oom_score_adj").read()), "nice": os.getpriority(os.PRIO_PROCESS, 0),
+seen = {"env": {name: os.environ.get(name)
+                for name in ("HOME", "USER", "LOGNAME", "SHELL", "LANG", "BROOD_NAME")},
+        "score": int(open("/proc/self/oom_score_adj").read()),
+        "nice": os.getpriority(os.PRIO_PROCESS, 0),
         "policy": os.sched_getscheduler(0), "processors": len(os.sched_getaffinity(0)),
         "ids": [os.getuid(), os.getgid()], "umask": os.umask(0), "cwd": os.getcwd(),
         "signals": [line for line in open("/proc/self/status") if line[:6] in ("SigBlk", "SigIgn")]}

@@ -42,9 +42,8 @@ def what_has_run_waits_for_its_program_and_its_directory(cluster):
     for path in (program, place):
         os.rename(path, path + ".away")
     os.kill(cluster.child("by-program")["pid"], signal.SIGKILL)  # its agent tries it again
-    cluster.api(
-        "POST", "/v1/children/by-directory/restart"
-    )  # a new epoch: the servers know that it has run
+    # A new epoch: the servers know that it has run.
+    cluster.api("POST", "/v1/children/by-directory/restart")
     for name in specs:
         child = wait_until(
             f"{name} is tried no more on any node",

@@ -1,4 +1,5 @@
-"""What goes wrong, and what is said of it: a state, a class, and a reason that a person can act on. Limits of what a child may use up."""
+"""What goes wrong, and what is said of it: a state, a class, and a reason that a person can act on.
+Limits of what a child may use up."""
 
 import os
 import signal
@@ -189,7 +190,8 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             expect_equal(child["last_exit"]["oom"], False, "oom of a crash")
     taken.close()
 
-    # All servers are silent for longer than the lease: the wardens fence, and the agents say so afterwards.
+    # All servers are silent for longer than the lease: the wardens fence, and the agents say so
+    # afterwards.
     servers = [cluster.pid(f"server-{server}") for server in (1, 2, 3)]
     for pid in servers:
         os.kill(pid, signal.SIGSTOP)
@@ -225,7 +227,8 @@ def processor_seconds(pid):
 
 @scenario(servers=1, agents=1, lease_ms=10000, seconds=90)
 def a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(cluster):
-    """Who has it is looked for once for many of them: an agent that has no time for its lease loses all that runs."""
+    """Who has it is looked for once for many of them: an agent that has no time for its lease loses
+    all that runs."""
     taken, port = listen()
     agent = cluster.pid("agent-n1")
     before = processor_seconds(agent)
@@ -316,7 +319,8 @@ def limits_are_in_force_and_the_child_says_by_what(cluster):
 
 @scenario(servers=1, agents=1, seconds=90)
 def a_program_that_is_only_on_another_node_is_found_there(cluster):
-    """Not with one node: there it has failed; a node that joins is not asked by itself, a start is."""
+    """Not with one node: there it has failed; a node that joins is not asked by itself, a start
+    is."""
     path = os.path.join(cluster.directory, "comes-later")
     cluster.put({"name": "web", "command": [path, "100000"]}, wait=None)
     child = cluster.wait_state("web", "failed", seconds=20 * cluster.slow)
@@ -352,7 +356,8 @@ def who_waits_for_a_child_hears_nothing_of_the_node_that_lacks_its_program(clust
 
 @scenario(servers=1, agents=2, lease_ms=2000, seconds=120)
 def the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
-    """Its agent renews all the time, so the leader moves nothing; its guardian fences them, then ends it, and the agent takes its place."""
+    """Its agent renews all the time, so the leader moves nothing; its guardian fences them, then
+    ends it, and the agent takes its place."""
     if not cluster.has_cgroups():
         remark("not tried: a guardian needs cgroups")
         return

@@ -1,4 +1,5 @@
-"""Groups: from specs and joined at run time, the same after a crash, a move and the end of the whole cluster."""
+"""Groups: from specs and joined at run time, the same after a crash, a move and the end of the
+whole cluster."""
 
 import os
 import signal

@@ -22,9 +22,8 @@ def wait_heir(cluster, name, seconds=30):
         child = cluster.child(name)
         if child["state"] != "running" or child["handoff"] is not None:
             return None
-        handed, given = handoff_records(cluster, name, "handed"), handoff_records(
-            cluster, name, "given"
-        )
+        handed = handoff_records(cluster, name, "handed")
+        given = handoff_records(cluster, name, "given")
         return child if given and given[-1] == (child["fence"], handed[-1][1]) else None
 
     return wait_until(f"{name} runs with what was handed over", there, seconds * cluster.slow, 0.05)
@@ -162,9 +161,8 @@ def wait_rebalanced(cluster):
 @scenario(seconds=120)
 def a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(cluster):
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
-    cluster.put(
-        handoff_spec(cluster, "aloof", "answer=ignore")
-    )  # the first on its node, and so the first of it to be asked
+    # The first on its node, and so the first of it to be asked.
+    cluster.put(handoff_spec(cluster, "aloof", "answer=ignore"))
     cluster.apply([handoff_spec(cluster, "heir", count=5)])
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(6)}
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
@@ -260,9 +258,8 @@ def reach(cluster, name, what, question, seconds=20):
 
 
 def before_its_start(cluster, name, child, to):
-    cluster.kill(
-        f"warden-{to}", signal.SIGSTOP
-    )  # not the agent: a node that falls silent is given nothing
+    # Not the agent: a node that falls silent is given nothing.
+    cluster.kill(f"warden-{to}", signal.SIGSTOP)
     move(cluster, name, to, wait=False)
     reach(cluster, name, "it is given to the node", lambda c: c["node"] == to)
     expect_equal(cluster.child(name)["pid"], None, "the pid of what was not started")
@@ -401,7 +398,8 @@ def a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
 
 
 def freeze(cluster, node):
-    """Its agent does nothing: to the servers it is cut off, while its warden and its children live on."""
+    """Its agent does nothing: to the servers it is cut off, while its warden and its children live
+    on."""
     return cluster.kill(f"agent-{node}", signal.SIGSTOP)
 
 

@@ -1,4 +1,5 @@
-"""Output: it is followed wherever its child goes, and that of earlier epochs is found where it was written."""
+"""Output: it is followed wherever its child goes, and that of earlier epochs is found where it was
+written."""
 
 import http.client
 import os
@@ -46,7 +47,8 @@ class Follower:
 
 
 def check_whole(lines, fences, what):
-    """Every line of each process, once and in order; the first process may have begun before the first line."""
+    """Every line of each process, once and in order; the first process may have begun before the
+    first line."""
     expect_equal(
         list(dict.fromkeys(line.split()[0] for line in lines)),
         [str(fence) for fence in fences],
@@ -160,7 +162,8 @@ def followed_output_goes_with_its_child_until_that_is_removed(cluster):
 
 @scenario(agents=3, restart=False, seconds=120)
 def followed_output_goes_on_after_its_node_is_lost(cluster):
-    """Once the node falls silent, once it dies. An agent that comes back cuts the answer: what its child wrote meanwhile is not in it."""
+    """Once the node falls silent, once it dies. An agent that comes back cuts the answer: what its
+    child wrote meanwhile is not in it."""
     child = cluster.put(talker("talker"))
     fences = [child["fence"]]
     follower = Follower(cluster, 1, "talker/logs?tail=3&follow")
@@ -173,9 +176,8 @@ def followed_output_goes_on_after_its_node_is_lost(cluster):
         )
         lost = cluster.child("talker")["node"]
         if "warden" in units:
-            cluster.kill(
-                f"warden-{lost}", signal.SIGSTOP
-            )  # or it may start another agent before its own end
+            # Or it may start another agent before its own end.
+            cluster.kill(f"warden-{lost}", signal.SIGSTOP)
         pids = [cluster.kill(f"{unit}-{lost}", how) for unit in units]
         fences.append(
             wait_until(
@@ -320,13 +322,16 @@ def output_has_times_and_none_of_a_removed_child(cluster):
 
 @scenario(agents=1, restart=False, seconds=90)
 def no_child_waits_for_an_agent_or_a_disk_that_stands_still(cluster):
-    """The disk is a pipe that nobody reads. A line has ten thousand bytes; for each, another file grows by one."""
-    disk, beats = os.path.join(
-        cluster.data, "agent-n1", "logs", "loud", "output.log"
-    ), os.path.join(cluster.directory, "beats")
+    """The disk is a pipe that nobody reads. A line has ten thousand bytes; for each, another file
+    grows by one."""
+    disk = os.path.join(cluster.data, "agent-n1", "logs", "loud", "output.log")
+    beats = os.path.join(cluster.directory, "beats")
     os.makedirs(os.path.dirname(disk))
     os.mkfifo(disk)
-    script = f"line=$(printf '%010000d' 0); while :; do echo $line; printf . >>{beats}; sleep 0.002; done"
+    script = (
+        f"line=$(printf '%010000d' 0); while :; do echo $line; printf . >>{beats}; sleep 0.002; "
+        "done"
+    )
     fences = [
         cluster.put({"name": "quiet", "command": ["/bin/sleep", "1000"]})["fence"],
         cluster.put({"name": "loud", "partition": "hold", "command": ["/bin/sh", "-c", script]})[

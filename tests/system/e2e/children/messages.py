@@ -78,7 +78,8 @@ def a_call_reaches_a_child_through_every_server_and_after_every_restart(cluster)
         "a reply after what no agent can read",
     )
 
-    # The agent dies, the child does not notice; what was asked before is not answered to who asks now.
+    # The agent dies, the child does not notice; what was asked before is not answered to who asks
+    # now.
     call(cluster, "web", {"do": "late", "ms": 1500}, status=(504,), timeout_ms=200)
     dead = cluster.kill(f"agent-{first['node']}")
     wait_until(
@@ -338,7 +339,8 @@ def a_message_is_heard_once_or_never_and_once_when_202_says_so_while_agents_are_
     )
     expect(len(sent) > 50 and never, f"nothing was tried: {len(sent)} sent, {len(never)} refused")
     remark(
-        f"{len(sent)} sent, {len(never)} refused, {len(statuses) - len(sent) - len(never)} unknown, {len(heard)} heard, each once"
+        f"{len(sent)} sent, {len(never)} refused, "
+        f"{len(statuses) - len(sent) - len(never)} unknown, {len(heard)} heard, each once"
     )
 
 

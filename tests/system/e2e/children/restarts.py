@@ -61,9 +61,8 @@ def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
 def the_first_restart_is_immediate_and_later_ones_wait_longer(cluster):
     """The default back-off."""
     cluster.put(cluster.witness_spec("web", "beat=0"))
-    wait_until(
-        "it says that it runs", lambda: cluster.starts("web")
-    )  # a killed one may not have come to that
+    # A killed one may not have come to that.
+    wait_until("it says that it runs", lambda: cluster.starts("web"))
     waits = []
     for _ in range(4):
         before = cluster.child("web")
@@ -258,14 +257,14 @@ def what_may_be_asked_of_a_child_does_what_it_says(cluster):
 
 @scenario(servers=1, agents=1)
 def nothing_of_a_stubborn_child_with_grandchildren_is_left(cluster):
-    """It ignores SIGTERM and its grandchild has left its session: stopped means that the cgroup is empty."""
+    """It ignores SIGTERM and its grandchild has left its session: stopped means that the cgroup is
+    empty."""
     spec = cluster.witness_spec("stubborn", "stubborn", "fork", "beat=50", shutdown_ms=500)
     child = cluster.put(spec)
     for round_number in range(3):
         if round_number == 1:
-            os.kill(
-                child["pid"], signal.SIGKILL
-            )  # the grandchild goes before the name is started again
+            # The grandchild goes before the name is started again.
+            os.kill(child["pid"], signal.SIGKILL)
             child = wait_until(
                 "it runs again",
                 lambda: (

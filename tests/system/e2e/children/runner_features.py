@@ -1,4 +1,5 @@
-"""Children that need a runner: hooks, reloads, forking, environment files, directories, attributes and the sandbox."""
+"""Children that need a runner: hooks, reloads, forking, environment files, directories, attributes
+and the sandbox."""
 
 import contextlib
 import json
@@ -13,7 +14,8 @@ from harness import expect, expect_equal, process_alive, remark, scenario, wait_
 SLEEP = ["/bin/sleep", "1000"]
 # Notes each signal in the file "diary", and ends by SIGTERM once the file "end" is there.
 DIARIST = (
-    "trap 'echo HUP >>diary' HUP; trap 'echo TERM >>diary; asked=1' TERM; echo main >>diary; : >up; "
+    "trap 'echo HUP >>diary' HUP; trap 'echo TERM >>diary; asked=1' TERM; echo main >>diary; : "
+    ">up; "
     'until [ "$asked" ] && [ -e end ]; do sleep 0.05; done'
 )
 IS_UP = {"type": "command", "command": ["test", "-e", "up"]}
@@ -418,11 +420,18 @@ def the_fence_kills_hooks_of_every_kind(cluster):
 
 TELL = """
 import json, os, resource, sys
-status = dict(line.split(":\\t") for line in open("/proc/self/status").read().splitlines() if ":\\t" in line)
-seen = {"words": sys.argv[2:], "env": dict(os.environ), "uid": os.getuid(), "groups": os.getgroups(), "nice": os.nice(0),
-        "score": int(open("/proc/self/oom_score_adj").read()), "nofile": resource.getrlimit(resource.RLIMIT_NOFILE),
-        "capabilities": int(status["CapEff"], 16), "no_new": status["NoNewPrivs"], "tmp": os.listdir("/var/tmp"),
-        "read_only": [path for path in ("/usr", "/usr/lib", "/dev", "/run", os.environ["RUNTIME_DIRECTORY"]) if os.statvfs(path).f_flag & os.ST_RDONLY]}
+status = dict(line.split(":\\t")
+              for line in open("/proc/self/status").read().splitlines() if ":\\t" in line)
+seen = {"words": sys.argv[2:], "env": dict(os.environ), "uid": os.getuid(),
+        "groups": os.getgroups(), "nice": os.nice(0),
+        "score": int(open("/proc/self/oom_score_adj").read()),
+        "nofile": resource.getrlimit(resource.RLIMIT_NOFILE),
+        "capabilities": int(status["CapEff"], 16), "no_new": status["NoNewPrivs"],
+        "tmp": os.listdir("/var/tmp"),
+        "read_only": [path
+                      for path in ("/usr", "/usr/lib", "/dev", "/run",
+                                   os.environ["RUNTIME_DIRECTORY"])
+                      if os.statvfs(path).f_flag & os.ST_RDONLY]}
 path = os.path.join(os.environ["BROOD_DATA_DIR"], sys.argv[1])
 with open(path + ".new", "w") as file: json.dump(seen, file)
 os.rename(path + ".new", path)
@@ -435,7 +444,8 @@ def tell(name, *words):
 
 @contextlib.contextmanager
 def node_in(cluster, wrapper):
-    """An agent that runs under `wrapper`. Yields its pid and the data directory of the child "web"."""
+    """An agent that runs under `wrapper`. Yields its pid and the data directory of the child
+    "web"."""
     directory = pathlib.Path(cluster.data, "agent-own")
     directory.mkdir()
     directory.chmod(0o777)

@@ -8,7 +8,10 @@ import time
 from harness import expect, expect_equal, process_alive, scenario, wait_until
 
 # A worker that needs `seconds` to save its work, and leaves a note of it.
-WORKER = """trap 'sleep {seconds}; echo saved >{note}; exit 0' TERM; echo working; while :; do sleep 0.05; done"""
+WORKER = (
+    "trap 'sleep {seconds}; echo saved >{note}; exit 0' TERM; "
+    "echo working; while :; do sleep 0.05; done"
+)
 
 
 def worker(cluster, name, seconds):
@@ -27,7 +30,8 @@ def put_working(cluster, name, script, **fields):
 
 @scenario(servers=1, agents=1, seconds=90)
 def a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
-    """Its shell takes the signal and ends; or holds it back until the worker has ended, which is asked all the same."""
+    """Its shell takes the signal and ends; or holds it back until the worker has ended, which is
+    asked all the same."""
     for name, before in (("plain", ""), ("trap", "trap 'echo bye' TERM; ")):
         script, note = worker(cluster, name, 0.3)
         with open(f"{note}.sh", "w") as file:
@@ -158,7 +162,8 @@ def a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
 EXTENDER = """
 import os, signal, socket, time
 def notify(text):
-    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(text, os.environ["NOTIFY_SOCKET"].replace("@", chr(0)))
+    address = os.environ["NOTIFY_SOCKET"].replace("@", chr(0))
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(text, address)
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 notify(b"READY=1")
 signal.sigwait([signal.SIGTERM])

@@ -6,9 +6,8 @@ import time
 
 from harness import expect, expect_equal, remark, scenario, wait_until
 
-LOOPER_SECONDS = float(
-    os.environ.get("BROOD_LOOPER_SECONDS", "12")
-)  # 60 shows more, and takes as long
+# 60 shows more, and takes as long
+LOOPER_SECONDS = float(os.environ.get("BROOD_LOOPER_SECONDS", "12"))
 
 
 def words_since(cluster, names, since_ns):
@@ -22,7 +21,8 @@ def words_since(cluster, names, since_ns):
 
 
 def restart_of(cluster, names, since_ns):
-    """Names in the order in which they ended, and in which they started; no start lies before an end."""
+    """Names in the order in which they ended, and in which they started; no start lies before an
+    end."""
     words = words_since(cluster, names, since_ns)
     ends = [name for _, word, name in words if word == "end"]
     starts = [name for _, word, name in words if word == "start"]
@@ -34,8 +34,9 @@ def restart_of(cluster, names, since_ns):
 
 
 def put_three(cluster, strategy, web_stop_ms=600, **limits):
-    """db, cache and web of the supervisor 'shop', each on a node of its own; they take a while to end. None is ready before it
-    has written that it has started: the order of these lines is the order of the starts."""
+    """db, cache and web of the supervisor 'shop', each on a node of its own; they take a while to
+    end. None is ready before it has written that it has started: the order of these lines is the
+    order of the starts."""
     cluster.api("PUT", "/v1/supervisors/shop", dict(limits, strategy=strategy), status=201)
     names = ("db", "cache", "web")
     ready = {

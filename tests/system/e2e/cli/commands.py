@@ -401,7 +401,8 @@ def a_drain_names_the_child_that_fits_nowhere_else(cluster):
 
 @scenario(servers=1, agents=1)
 def apply_says_what_its_wait_has_not_shown(cluster):
-    """That a child without a readiness check works, that a job succeeds, that a stopped child runs."""
+    """That a child without a readiness check works, that a job succeeds, that a stopped child
+    runs."""
     sleep = {"command": ["/bin/sleep", "100000"]}
     children = [dict(sleep, name="job", restart="temporary"), dict(sleep, name="off")]
     cluster.put(children[1])

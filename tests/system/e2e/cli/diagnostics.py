@@ -1,4 +1,5 @@
-"""What somebody who looks after a cluster asks it: is all well, what happened, and what was meant by a word."""
+"""What somebody who looks after a cluster asks it: is all well, what happened, and what was meant
+by a word."""
 
 import json
 import os
@@ -24,7 +25,8 @@ def subjects(status):
 
 @scenario(servers=1, agents=2, restart=False, seconds=90)
 def status_says_what_is_wrong_and_what_to_do(cluster):
-    """Its exit code is for monitors: 0 when all is well, 1 when not, 8 when no server answers, within the time that it is given."""
+    """Its exit code is for monitors: 0 when all is well, 1 when not, 8 when no server answers,
+    within the time that it is given."""
     cluster.put(cluster.witness_spec("web"))
     done = cluster.run("status")
     expect_equal(
@@ -87,7 +89,8 @@ def who_uses_another_word_is_told_the_right_one(cluster):
         )
         expect(
             words in done.stdout + done.stderr,
-            f"'{words}' is not in what brood {' '.join(arguments)} says: {done.stdout}{done.stderr}",
+            f"'{words}' is not in what brood {' '.join(arguments)} says: "
+            f"{done.stdout}{done.stderr}",
         )
 
     says(2, "did you mean 'status'?", "alerts")

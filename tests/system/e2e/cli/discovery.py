@@ -1,4 +1,5 @@
-"""brood dns, as dig sees it, and brood template: over TLS with a token that only reads, and while the servers are away."""
+"""brood dns, as dig sees it, and brood template: over TLS with a token that only reads, and while
+the servers are away."""
 
 import pathlib
 import re
@@ -202,9 +203,8 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
 def dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
     cluster.apply([replicas("web", 1)])
     cluster.wait_all_running(1)
-    flooded, strict = Resolver(cluster, cluster.port + 53), Resolver(
-        cluster, cluster.port + 54, options=("--max-stale", "1ms")
-    )
+    flooded = Resolver(cluster, cluster.port + 53)
+    strict = Resolver(cluster, cluster.port + 54, options=("--max-stale", "1ms"))
     for resolver in (flooded, strict):
         resolver.expect("web.brood", "ANSWER: 1")
     with socket.socket(type=socket.SOCK_DGRAM) as udp:

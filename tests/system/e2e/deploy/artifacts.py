@@ -1,4 +1,5 @@
-"""Programs that come along: artifacts from a URL, and blobs that the servers keep. tests/system/partitions/faults_artifacts.py has full disks."""
+"""Programs that come along: artifacts from a URL, and blobs that the servers keep.
+tests/system/partitions/faults_artifacts.py has full disks."""
 
 import concurrent.futures
 import hashlib
@@ -52,9 +53,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.requests.append((manner, self.headers))
         if manner == "held":
             self.server.released.wait()
-        content, start = self.server.files.get(name), int(
-            self.headers.get("Range", "bytes=0-")[6:-1]
-        )
+        content = self.server.files.get(name)
+        start = int(self.headers.get("Range", "bytes=0-")[6:-1])
         if manner == "moved" or content is None:
             self.send_response(302 if content else 404)
             self.send_header("Location", f"/plain/{name}")
@@ -225,9 +225,8 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching its artifacts",
         10 * cluster.slow,
     )
-    cluster.put(
-        spec_of(origin.offer(program(3)), name="new")
-    )  # the same file from elsewhere does not wait for that download
+    # The same file from elsewhere does not wait for that download.
+    cluster.put(spec_of(origin.offer(program(3)), name="new"))
 
     late = origin.offer(program(4))
     files, origin.files = origin.files, {}
@@ -357,11 +356,12 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     )
 
     push(cluster, program(8))
+    # With its token, then without.
     cluster.put(
         spec_of(
             {"blob": sum_of(program(8)), "to": "run"}, origin.offer(b"settings", "moved", to="etc")
         )
-    )  # with its token, then without
+    )
     cluster.api(
         "GET",
         f"/v1/agents/n2/blobs/{sum_of(program(8))}",

@@ -1,4 +1,5 @@
-"""The commands of docs/deploying.md and the shell parts of examples/ci, as they are written. Only stable_ms and the user differ."""
+"""The commands of docs/deploying.md and the shell parts of examples/ci, as they are written. Only
+stable_ms and the user differ."""
 
 import getpass
 import os

@@ -1,4 +1,5 @@
-"""Deploying from the command line, as a pipeline does: exit codes that are true, and output that says why."""
+"""Deploying from the command line, as a pipeline does: exit codes that are true, and output that
+says why."""
 
 import collections
 import concurrent.futures
@@ -109,7 +110,8 @@ def applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_differs(cl
 
 
 class Balancer(http.server.BaseHTTPRequestHandler):
-    """Goes on to the next port only if a replica has not accepted the request. An answer that breaks off is lost."""
+    """Goes on to the next port only if a replica has not accepted the request. An answer that
+    breaks off is lost."""
 
     protocol_version = "HTTP/1.1"
 
@@ -135,13 +137,12 @@ class Balancer(http.server.BaseHTTPRequestHandler):
 
 @contextlib.contextmanager
 def under_wrk(cluster, ports):
-    """Yields a dictionary with the `versions` that answered ("": none did), and afterwards the count of `requests` and of those `lost`."""
+    """Yields a dictionary with the `versions` that answered ("": none did), and afterwards the
+    count of `requests` and of those `lost`."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Balancer) as balancer:
-        balancer.ports, balancer.versions, balancer.handle_error = (
-            collections.deque(ports),
-            set(),
-            lambda *_: None,
-        )
+        balancer.ports = collections.deque(ports)
+        balancer.versions = set()
+        balancer.handle_error = lambda *_: None
         threading.Thread(target=balancer.serve_forever, args=(0.02,), daemon=True).start()
         wrk = subprocess.Popen(
             [
@@ -172,9 +173,8 @@ def under_wrk(cluster, ports):
 
 @scenario(servers=1, seconds=120)
 def under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(cluster):
-    ports, fault = [cluster.port + 55 + number for number in range(3)], pathlib.Path(
-        cluster.directory, "fault-3-web-1"
-    )
+    ports = [cluster.port + 55 + number for number in range(3)]
+    fault = pathlib.Path(cluster.directory, "fault-3-web-1")
     command = [
         sys.executable,
         "-S",
@@ -237,9 +237,8 @@ def under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(cluste
         says(cluster, DONE, "no such column", "logs", "web-1", "--previous")
         said = release(3, ROLLOUT_FAILED, "no such column", "--on-failure", "pause")
         fault.unlink()
-        cluster.wait_state(
-            "web-1", "running", seconds=30
-        )  # or a crash that is under way would count after the resume
+        # Or a crash that is under way would count after the resume.
+        cluster.wait_state("web-1", "running", seconds=30)
         says(
             cluster,
             DONE,

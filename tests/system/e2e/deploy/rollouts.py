@@ -1,4 +1,5 @@
-"""Rollouts with real processes (docs/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets how often the leader is killed in one."""
+"""Rollouts with real processes (docs/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets how often the
+leader is killed in one."""
 
 import concurrent.futures
 import json
@@ -9,8 +10,11 @@ import subprocess
 from harness import expect, expect_equal, scenario, wait_until
 
 REPLICAS = int(os.environ.get("BROOD_ROLLOUT_REPLICAS", "3"))
-# A release that is ready, and then dies on the replica that $BAD names, unless the file $CURE exists.
-SCRIPT = """case $BROOD_NAME in $BAD) [ -e "$CURE" ] || { echo loading $RELEASE; echo no database >&2; exit 3; };; esac
+# A release that is ready, and then dies on the replica that $BAD names, unless the file $CURE
+# exists.
+SCRIPT = """case $BROOD_NAME in
+$BAD) [ -e "$CURE" ] || { echo loading $RELEASE; echo no database >&2; exit 3; };;
+esac
 exec "$0" "$1" """
 BROKEN_STABLE_MS = 800  # such a replica must get to its end within this time
 

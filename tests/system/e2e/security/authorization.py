@@ -1,4 +1,5 @@
-"""Who may do what: every route against every kind of caller, and what a token for one scope could try in order to leave it."""
+"""Who may do what: every route against every kind of caller, and what a token for one scope could
+try in order to leave it."""
 
 import json
 import os
@@ -16,29 +17,46 @@ SPEC = {
     "placement": {"require": ["planet == mars"]},
 }
 CALLERS = ("none", "read", "operate", "elsewhere", "here", "admin", "own", "other")
-# Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy; `own` and `other` are nodes.
+# Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
+# `own` and `other` are nodes.
 ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
     "read operate elsewhere here admin own other": "GET tokens/self, GET routes",
-    "read operate elsewhere here admin": """GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
+    "read operate elsewhere here admin": """
+        GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}""",
-    "read operate here admin": """GET names/{name}, POST names/{name}/check, GET children/{name}, GET children/{name}/logs,
-        GET children/{name}/events, GET supervisors/{name}, GET children/{name}/generations, GET deployments/{id}""",
+    "read operate here admin": """
+        GET names/{name}, POST names/{name}/check, GET children/{name},
+        GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
+        GET children/{name}/generations, GET deployments/{id}""",
     "read operate admin": "GET /metrics, GET blobs",
     "elsewhere here admin": "PUT blobs/{sha256}",
-    "operate here admin": """POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start, POST children/{name}/stop,
-        POST children/{name}/restart, POST children/{name}/move, POST children/{name}/signal, POST groups/{group}/messages,
-        POST groups/{group}/call, POST children/{name}/reload""",
+    "operate here admin": """
+        POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
+        POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
+        POST children/{name}/signal, POST groups/{group}/messages, POST groups/{group}/call,
+        POST children/{name}/reload""",
     "operate admin": "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
-    "here admin": """PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name}, PUT supervisors/{name},
-        DELETE supervisors/{name}, POST supervisors/{name}/children, PUT groups/{group}/members/{name},
-        DELETE groups/{group}/members/{name}, POST apply, POST deployments/{id}/pause, POST deployments/{id}/resume,
-        POST deployments/{id}/abort, POST deployments/{id}/rollback""",
-    "admin": """PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke, POST nodes/{name}/confirm-dead, PATCH cluster,
-        GET cluster/trace, GET cluster/self, POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
-        GET cluster/snapshot, GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id}, DELETE blobs/{sha256}, GET blobs/{sha256}/content""",
-    "own": "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, POST agents/{name}/reports, GET agents/{name}/blobs/{sha256}",
-    "": "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, POST agents/{name}/join, PUT blobs/{sha256}/copy",
+    "here admin": """
+        PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
+        PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
+        PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
+        POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
+        POST deployments/{id}/rollback""",
+    "admin": """
+        PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
+        POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
+        POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
+        GET cluster/snapshot, GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
+        DELETE blobs/{sha256}, GET blobs/{sha256}/content""",
+    "own": (
+        "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
+        "POST agents/{name}/reports, GET agents/{name}/blobs/{sha256}"
+    ),
+    "": (
+        "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
+        "POST agents/{name}/join, PUT blobs/{sha256}/copy"
+    ),
 }
 
 
@@ -144,14 +162,13 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     expect_equal(
         set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has"
     )
-    paths, leader, before = (
-        cluster.api("GET", "/openapi.json")["paths"],
-        cluster.wait_leader(),
-        cluster.get("/v1/cluster").index,
-    )
+    paths = cluster.api("GET", "/openapi.json")["paths"]
+    leader = cluster.wait_leader()
+    before = cluster.get("/v1/cluster").index
 
     def status(connection, key, caller):
-        """What is allowed is only tried, so that each cell finds the same state. What is not is asked in earnest."""
+        """What is allowed is only tried, so that each cell finds the same state. What is not is
+        asked in earnest."""
         route = routes[key]
         operation = paths[route["path"]][route["method"].lower()]
         path, body = example(route, operation, names)
@@ -177,10 +194,11 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     for number, key in enumerate(routes, 1):
         for server in (1 + leader % 3, leader):
             connection = connect(cluster.address(server), 30)
+            # Not the server's machine; and one source would be slowed down.
             connection.source_address = (
                 f"127.0.1.{number}",
                 0,
-            )  # not the server's machine; and one source would be slowed down
+            )
             found[key] = [status(connection, key, caller) for caller in CALLERS]
             connection.close()
     changes = [
@@ -255,9 +273,8 @@ def check_writes(cluster, shop):
         "as the user 'root'",
         "/env_files",
     )
-    group, prefix = holder(cluster, "group", "deploy group:front"), holder(
-        cluster, "prefix", "deploy prefix:led", "deploy prefix:ba"
-    )
+    group = holder(cluster, "group", "deploy group:front")
+    prefix = holder(cluster, "prefix", "deploy prefix:led", "deploy prefix:ba")
     refused(cluster, group, "PUT", "/v1/groups/front/members/ledger")
     refused(
         cluster,
@@ -359,7 +376,8 @@ def check_deployments(cluster, shop):
 
 
 def check_idle_manifests(cluster, shop):
-    """Those that change no child of another scope neither show it anything nor see anything of it."""
+    """Those that change no child of another scope neither show it anything nor see anything of
+    it."""
     probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
     expect_equal(
         [

@@ -10,11 +10,12 @@ from security.secrets import all_answers
 from security.tls import https
 from security.tokens import output
 
+# The least that an agent must say to get secrets.
 BARE = {
     "id": "x",
     "boot_id": "x",
     "spec_level": 1,
-}  # the least that an agent must say to get secrets
+}
 
 
 def certified(cluster, role, name, server=1):
@@ -112,9 +113,8 @@ def no_user_inherits_the_data_directory_of_another(cluster):
     if os.geteuid() != 0:
         remark("not tried: only root has other users")
         return
-    shop, agent = holder(cluster, "ci", "deploy supervisor:default"), pathlib.Path(
-        cluster.data, "agent-n1"
-    )
+    shop = holder(cluster, "ci", "deploy supervisor:default")
+    agent = pathlib.Path(cluster.data, "agent-n1")
     for folder in (cluster.directory, cluster.data):
         os.chmod(folder, 0o711)
 
@@ -205,9 +205,8 @@ def a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
         "id"
     ]
     ann = certified(cluster, "client", "ann", 1 + leader % 3)
-    made = send_request(
-        ann, "POST", "/v1/tokens/bootstrap", headers=posing
-    )  # a follower that believed them would not forward it
+    # A follower that believed them would not forward it.
+    made = send_request(ann, "POST", "/v1/tokens/bootstrap", headers=posing)
     expect_equal((made.status, made.json.get("created_by")), (201, "client:ann"), "the first token")
     cluster.use_token(made.json["secret"])
     cluster.api("GET", "/v1/tokens")

@@ -91,7 +91,8 @@ def command_lines(cluster):
 
 
 def all_answers(cluster, names):
-    """Of each GET that the server describes, with each of `names` as its argument, but for the nodes' own assignments."""
+    """Of each GET that the server describes, with each of `names` as its argument, but for the
+    nodes' own assignments."""
     paths = {
         re.sub(r"{\w+}", name, path)
         for name in names
@@ -106,7 +107,8 @@ def all_answers(cluster, names):
 
 NOTIFY = (
     "import os, socket, time; socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto("
-    "b'READY=1\\nSTATUS=using ' + os.environb[b'PASSWORD'], '\\0' + os.environ['NOTIFY_SOCKET'][1:]); time.sleep(600)"
+    "b'READY=1\\nSTATUS=using ' + os.environb[b'PASSWORD'], "
+    "'\\0' + os.environ['NOTIFY_SOCKET'][1:]); time.sleep(600)"
 )
 
 
@@ -215,7 +217,8 @@ def a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
     control = [where for where, text in shown.items() if visible in text]
     expect("/v1/cluster/snapshot" in control, f"the same search finds a value of env: {control}")
     remark(
-        f"0 of {len(shown)} answers and 0 files; a value of env: {len(control)} answers, {len(holders(cluster, visible))} files"
+        f"0 of {len(shown)} answers and 0 files; a value of env: {len(control)} answers, "
+        f"{len(holders(cluster, visible))} files"
     )
 
 

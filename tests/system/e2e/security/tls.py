@@ -1,4 +1,5 @@
-"""TLS on the HTTP ports: who is taken for whom, bad certificates, what the wire shows, and replacing all certificates under load."""
+"""TLS on the HTTP ports: who is taken for whom, bad certificates, what the wire shows, and
+replacing all certificates under load."""
 
 import contextlib
 import http.client
@@ -296,7 +297,8 @@ def check_other_node(cluster):
 
 
 def begin_handshake(cluster, address):
-    """A connection whose client is far away: it has said hello, and its second flight has not come yet."""
+    """A connection whose client is far away: it has said hello, and its second flight has not come
+    yet."""
     out, stream = ssl.MemoryBIO(), dial(address)
     with contextlib.suppress(ssl.SSLWantReadError):
         cluster.context.wrap_bio(ssl.MemoryBIO(), out, server_hostname="localhost").do_handshake()
@@ -415,10 +417,11 @@ def every_route_refuses_a_foreign_host_or_origin(cluster):
             "MOVE",
         ):
             connection.close()
+            # Many refusals to one address would be slowed down.
             connection.source_address = (
                 next(sources),
                 0,
-            )  # many refusals to one address would be slowed down
+            )
             for headers in (
                 {"Host": "other.example"},
                 {"Host": "127.0.0.1.other.example:80"},
@@ -454,7 +457,8 @@ def every_route_refuses_a_foreign_host_or_origin(cluster):
 
 @contextlib.contextmanager
 def nothing_in_the_clear(cluster, words):
-    """Records all packets meanwhile. A word that is sent in the clear at the end shows that the record is whole."""
+    """Records all packets meanwhile. A word that is sent in the clear at the end shows that the
+    record is whole."""
     if os.geteuid() != 0:
         remark("no capture: tcpdump needs root")
         yield
@@ -486,13 +490,11 @@ class SteadyWriter(threading.Thread):
 
     def __init__(self, address, name, rate):
         super().__init__(daemon=True, name=name)
-        self.address, self.rate, self.count, self.failures, self.ending = (
-            address,
-            rate,
-            0,
-            [],
-            threading.Event(),
-        )
+        self.address = address
+        self.rate = rate
+        self.count = 0
+        self.failures = []
+        self.ending = threading.Event()
         self.start()
 
     def run(self):
@@ -515,13 +517,18 @@ class SteadyWriter(threading.Thread):
 
 @contextlib.contextmanager
 def many_writes(cluster):
-    """Up to 2,000 a second at the leader, by wrk: Python's threads manage half of the thousand that are wanted."""
+    """Up to 2,000 a second at the leader, by wrk: Python's threads manage half of the thousand that
+    are wanted."""
     script = pathlib.Path(cluster.directory, "writes.lua")
     body = json.dumps({"command": ["/bin/true", "%d"], **NOWHERE})
     script.write_text(
         f"""n = 0
         function delay() return {int(32 * cluster.slow ** 2)} end
-        function request() n = n + 1; return wrk.format("PUT", "/v1/children/private-many-" .. n % 100, nil, ([=[{body}]=]):format(n)) end"""
+        function request()
+            n = n + 1
+            local path = "/v1/children/private-many-" .. n % 100
+            return wrk.format("PUT", path, nil, ([=[{body}]=]):format(n))
+        end"""
     )
     with subprocess.Popen(
         [
@@ -628,7 +635,8 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
         )
         expect_answer(stolen, "/livez", 401, "no authority")
 
-        # Raft's connections outlast a change, so a restart shows that the new files are good there too.
+        # Raft's connections outlast a change, so a restart shows that the new files are good there
+        # too.
         cluster.context = new.context()
         leader = cluster.server(cluster.wait_leader())
         follower = 1 + leader.number % 3
@@ -636,7 +644,8 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
             {"name": "before", "command": ["/bin/true"], **NOWHERE}, wait=None, server=follower
         )
         leader.end()
-        # The follower's kept connections are dead. Nothing is sent on them, so the outcome is never unknown.
+        # The follower's kept connections are dead. Nothing is sent on them, so the outcome is never
+        # unknown.
         cluster.put(
             {"name": "after", "command": ["/bin/true"], **NOWHERE},
             wait=None,

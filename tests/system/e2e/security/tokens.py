@@ -1,4 +1,5 @@
-"""The life of tokens: the first one, bad ones, revoked and lost ones; nodes that join and are revoked; and who did what."""
+"""The life of tokens: the first one, bad ones, revoked and lost ones; nodes that join and are
+revoked; and who did what."""
 
 import concurrent.futures
 import contextlib
@@ -75,10 +76,8 @@ def check_bad_tokens(cluster, server):
 def check_waiting(cluster, server):
     """A query that waits shows nothing that has been forbidden meanwhile."""
     made = new_token(cluster, "watcher", "read supervisor:shop")
-    watcher, wait = (
-        bearer(made["secret"]),
-        f"index={cluster.get('/v1/cluster').index}&wait_ms=600000",
-    )
+    watcher = bearer(made["secret"])
+    wait = f"index={cluster.get('/v1/cluster').index}&wait_ms=600000"
     foreign = begin(cluster, f"/v1/children/late-{server}?{wait}", watcher, server)
     queries = [
         begin(cluster, f"/v1/children/nobody?{wait}{stale}", watcher, server)
@@ -144,7 +143,10 @@ def check_audit(cluster, leader, follower):
             in output(cluster, "--token", secret, *command, server=leader),
             f"{command}",
         )
-    line = rf'audit: by=token:ci token=t-\d+ from=127.0.0.77 request_id=build-4711 outcome=done method=PUT path="/v1/children/web" index={answer.index}\n'
+    line = (
+        r"audit: by=token:ci token=t-\d+ from=127.0.0.77 request_id=build-4711 outcome=done "
+        rf'method=PUT path="/v1/children/web" index={answer.index}\n'
+    )
     wait_until(
         "one server has one line",
         lambda: len(re.findall(line, "".join(server.log_text() for server in cluster.running())))
@@ -196,10 +198,10 @@ def check_refusals(cluster, number):
 
 
 def check_lost_leader(cluster, leader):
-    """The leader dies with a revocation that it has sent, but not acknowledged. The others agree on it; repeated, it holds."""
-    made, others = new_token(cluster, "doomed", "read all"), [
-        number for number in cluster.numbers() if number != leader
-    ]
+    """The leader dies with a revocation that it has sent, but not acknowledged. The others agree on
+    it; repeated, it holds."""
+    made = new_token(cluster, "doomed", "read all")
+    others = [number for number in cluster.numbers() if number != leader]
     connection = connect(cluster.address(leader))
     send_request(connection, "GET", "/livez")
     for number in others:
@@ -262,9 +264,8 @@ def bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(cluster):
         "who has made the new admin token",
     )
     check_lost_leader(cluster, cluster.wait_leader())
-    unauthorized(
-        cluster.get("/v1/children", headers=bearer(first)), "not known"
-    )  # although a server has read its file again
+    # Although a server has read its file again.
+    unauthorized(cluster.get("/v1/children", headers=bearer(first)), "not known")
     found = subprocess.run(
         ["grep", "-rlF", "-f-", "--exclude-dir=tls", cluster.directory],
         input="\n".join((first, secret, cluster.token)),

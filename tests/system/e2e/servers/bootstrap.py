@@ -1,4 +1,5 @@
-"""The first servers of a cluster, as an operator starts them by hand: they find each other, whatever happens meanwhile."""
+"""The first servers of a cluster, as an operator starts them by hand: they find each other,
+whatever happens meanwhile."""
 
 import itertools
 import random
@@ -13,7 +14,8 @@ FIRST_PORT = 30  # above those of the cluster that every scenario has
 
 
 def extra_server(cluster, place, number, join):
-    """A server outside the scenario's own cluster, with files named after `place`. `join`: the numbers of the servers that it contacts."""
+    """A server outside the scenario's own cluster, with files named after `place`. `join`: the
+    numbers of the servers that it contacts."""
 
     def address(of):
         return f"127.0.0.1:{cluster.port + FIRST_PORT + 2 * of}"

@@ -79,11 +79,13 @@ def is_halted(pid):
 
 @scenario(agents=1)
 def what_a_halted_server_finds_is_done_only_for_who_still_waits(cluster):
-    """Its client may have repeated the write elsewhere, and undone it again, before the halted server reads it."""
+    """Its client may have repeated the write elsewhere, and undone it again, before the halted
+    server reads it."""
     halted = 1 + cluster.leader() % 3
     body = json.dumps({"name": "late", "command": ["/bin/true"], **NOWHERE})
     text = (
-        f"POST /v1/supervisors/default/children HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: late\r\n"
+        "POST /v1/supervisors/default/children HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: "
+        "late\r\n"
         f"Content-Length: {len(body)}\r\n\r\n{body}"
     )
 
@@ -120,7 +122,8 @@ def use_keys(cluster, server, count, at_once=50):
         while left:  # a leader that is elected meanwhile lets clients ask again
             for i in left:
                 clients[i].sendall(
-                    f"POST /v1/children/idle/start HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: {first + i}\r\n"
+                    "POST /v1/children/idle/start HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: "
+                    f"{first + i}\r\n"
                     "Content-Length: 0\r\n\r\n".encode()
                 )
             again = []
@@ -152,7 +155,8 @@ def create_late(cluster, server, timeout=30, **headers):
 
 @scenario(agents=0)
 def what_a_follower_passes_on_when_its_key_is_forgotten_is_refused(cluster):
-    """A halt or a cut wire may hold a request up between two servers, while its client repeats it elsewhere and undoes it."""
+    """A halt or a cut wire may hold a request up between two servers, while its client repeats it
+    elsewhere and undoes it."""
     leader = cluster.leader()
     cluster.put({"name": "idle", "command": ["/bin/true"], **NOWHERE}, wait=None)
     taken = cluster.get("/v1/children/idle?consistent").index
@@ -184,7 +188,8 @@ def what_a_follower_passes_on_when_its_key_is_forgotten_is_refused(cluster):
 
 @scenario(agents=0)
 def what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
-    """The leader is halted with a request in hand that its client repeats elsewhere and undoes; it wakes, and does not lead."""
+    """The leader is halted with a request in hand that its client repeats elsewhere and undoes; it
+    wakes, and does not lead."""
     leader = cluster.leader()
     follower = 1 + leader % 3
     cluster.put({"name": "idle", "command": ["/bin/true"], **NOWHERE}, wait=None)
@@ -201,8 +206,9 @@ def what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
     use_keys(cluster, next_leader, 10000)
     cluster.kill(f"server-{leader}", signal.SIGCONT)
     client.join(30)
-    # 504: it woke as the leader that it had been. 503: as a follower, so that the request was passed on to the next leader.
-    # 201: that one had been elected before the request was passed on at all.
+    # 504: it woke as the leader that it had been. 503: as a follower, so that the request was
+    # passed on to the next leader. 201: that one had been elected before the request was passed on
+    # at all.
     expect(
         heard and heard[0].status in (201, 503, 504),
         f"what the client that did not go away is told: {heard}",
@@ -307,7 +313,8 @@ def any_one_server_may_be_killed_at_any_time(cluster):
     )
 
 
-# On a busy machine they have taken 6 s to serve again; and children are asked to stop well before their lease ends.
+# On a busy machine they have taken 6 s to serve again; and children are asked to stop well before
+# their lease ends.
 @scenario(lease_ms=20000, seconds=120)
 def all_servers_may_be_killed_for_less_than_a_lease(cluster):
     """Nothing is restarted, and all state is there."""
@@ -416,7 +423,8 @@ def any_process_may_be_killed_during_a_storm_of_writes(cluster):
     ]
     expect(
         not differing,
-        f"the servers do not hold the same: {[[index.get(name) for index in indexes] + [name] for name in differing[:5]]}",
+        "the servers do not hold the same: "
+        f"{[[index.get(name) for index in indexes] + [name] for name in differing[:5]]}",
     )
 
 
@@ -473,7 +481,8 @@ def a_cluster_that_was_ended_remembers_everything(cluster):
 
 @scenario(seconds=120)
 def names_that_five_clients_start_at_once_are_started_once(cluster):
-    """200 equal names, started by five clients at once through all servers: one 201 a name, all others 409, 200 processes."""
+    """200 equal names, started by five clients at once through all servers: one 201 a name, all
+    others 409, 200 processes."""
     names = [f"one-{i}" for i in range(200)]
     gate = threading.Barrier(5)
     answers = {name: [] for name in names}
@@ -485,9 +494,9 @@ def names_that_five_clients_start_at_once_are_started_once(cluster):
         for i, name in enumerate(order):
             spec = cluster.witness_spec(name, "beat=500", env={"CLIENT": str(client)})
             try:
-                while (
-                    True
-                ):  # a leader that is elected meanwhile lets clients ask again: the key says that it is the same request
+                # A leader that is elected meanwhile lets clients ask again: the key says that it is
+                # the same request.
+                while True:
                     answer = cluster.request(
                         "POST",
                         "/v1/supervisors/default/children",
@@ -559,7 +568,8 @@ def witnesses(cluster):
 
 @scenario(agents=1, seconds=60)
 def a_write_is_answered_with_what_it_wrote(cluster):
-    """Whatever others do to the name at the same time: the answer, its ETag and its index belong to the write."""
+    """Whatever others do to the name at the same time: the answer, its ETag and its index belong to
+    the write."""
     ending = threading.Event()
     faults = []
 
@@ -584,7 +594,8 @@ def a_write_is_answered_with_what_it_wrote(cluster):
                 faults.append(f"a new child has generation {child['generation']}")
             if not answer.headers["ETag"] == f'"{child["modify_index"]}"' == f'"{answer.index}"':
                 faults.append(
-                    f"ETag {answer.headers['ETag']}, modify index {child['modify_index']}, index {answer.index}"
+                    f"ETag {answer.headers['ETag']}, modify index {child['modify_index']}, "
+                    f"index {answer.index}"
                 )
             if number % 3 == 0:
                 cluster.request("DELETE", "/v1/children/busy", server=1 + number % 3)

@@ -1,4 +1,5 @@
-"""Files are damaged, servers are lost for good, disks are full: what was acknowledged is kept, and it says why."""
+"""Files are damaged, servers are lost for good, disks are full: what was acknowledged is kept, and
+it says why."""
 
 import glob
 import json
@@ -79,7 +80,8 @@ def ready_text(server):
 
 @scenario(servers=1, agents=1, seconds=150)
 def damaged_servers_come_back_under_new_ids_while_others_write(cluster):
-    """A damaged batch, a segment that was cut, a lost vote: of a first server, and of one that joined."""
+    """A damaged batch, a segment that was cut, a lost vote: of a first server, and of one that
+    joined."""
     with Grown(cluster, "grown") as grown:
         first = grown.servers[0]
         writers = Writers(grown.servers)
@@ -92,7 +94,8 @@ def damaged_servers_come_back_under_new_ids_while_others_write(cluster):
                     "another one leads", lambda n=number: wait_leader(first) != n, 20 * cluster.slow
                 )
             server = grown.servers[2]
-            # More than one batch: a damaged last one cannot be told from a write that was not finished.
+            # More than one batch: a damaged last one cannot be told from a write that was not
+            # finished.
             wait_until(
                 "it has stored some writes",
                 lambda s=server: len(names_at(s)) > 20,
@@ -121,7 +124,8 @@ def damaged_servers_come_back_under_new_ids_while_others_write(cluster):
 
 @scenario(servers=1, agents=1, seconds=120)
 def damaged_servers_without_a_quorum_stay_as_they_are(cluster):
-    """Two of three are damaged: neither comes back by itself, no file is touched, and they say why."""
+    """Two of three are damaged: neither comes back by itself, no file is touched, and they say
+    why."""
     with Grown(cluster, "grown") as grown:
         first, second, third = grown.servers
         for number in range(5):
@@ -197,7 +201,8 @@ def recover(cluster, server, *flags):
 
 @scenario(servers=1, agents=1, seconds=120)
 def a_lost_quorum_is_recovered_from_the_longest_log(cluster):
-    """Two of three are gone for good. The third has all acknowledged writes, and the others join anew."""
+    """Two of three are gone for good. The third has all acknowledged writes, and the others join
+    anew."""
     with Grown(cluster, "grown") as grown:
         first = grown.servers[0]
         writers = Writers(grown.servers)
@@ -285,7 +290,8 @@ class SmallDisk:
 
     @staticmethod
     def possible():
-        """To be asked before the programs that use one are started: from then on, mounts go when the scenario ends."""
+        """To be asked before the programs that use one are started: from then on, mounts go when
+        the scenario ends."""
         if not (isolated := isolate_mounts()):
             remark("not tried: a small disk needs root")
         return isolated
@@ -339,7 +345,8 @@ class OnSmallDisks(Grown):
 
 @scenario(servers=1, agents=1, seconds=150)
 def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
-    """Reads and leases go on, the reason is said, and writes resume by themselves once there is room."""
+    """Reads and leases go on, the reason is said, and writes resume by themselves once there is
+    room."""
     if not SmallDisk.possible():
         return
     with OnSmallDisks(cluster, "small", 96) as grown:
@@ -403,7 +410,8 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
 
 @scenario(servers=1, agents=1, seconds=180)
 def a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
-    """The others go on; it stops acknowledging, says why, and catches up once there is room. Then the leader's."""
+    """The others go on; it stops acknowledging, says why, and catches up once there is room. Then
+    the leader's."""
     if not SmallDisk.possible():
         return
     with OnSmallDisks(cluster, "small", 64) as grown:

@@ -1,4 +1,5 @@
-"""What servers do ahead of their timers. The timers are set so long here that no load on the machine can be mistaken for them."""
+"""What servers do ahead of their timers. The timers are set so long here that no load on the
+machine can be mistaken for them."""
 
 import contextlib
 import os
@@ -55,7 +56,8 @@ def commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fires(o
         wait_until("a write is acknowledged", lambda: follower.put("after"), 20, 0.002)
         took = time.monotonic() - began
         remark(
-            f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, a new leader writes after {took * 1000:.0f} ms"
+            f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, "
+            f"a new leader writes after {took * 1000:.0f} ms"
         )
         expect(
             took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"

@@ -1,4 +1,5 @@
-"""What a thousand nodes ask of three servers: no lease may run out because of what else the leader has to do."""
+"""What a thousand nodes ask of three servers: no lease may run out because of what else the leader
+has to do."""
 
 import os
 import time
@@ -28,7 +29,8 @@ def loop_turn_ms(cluster, server):
 
 @scenario(agents=0, lease_ms=10000, election_ms=300, seconds=160 + CHILDREN / 500, heavy=True)
 def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
-    """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full size: BROOD_CHILDREN=100000."""
+    """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full
+    size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)
     fleet = Fleet(cluster, nodes)
     wait_until(
@@ -37,11 +39,9 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
         60,
         0.5,
     )
-    leader, term, begun = (
-        cluster.leader(),
-        cluster.api("GET", "/v1/cluster")["term"],
-        time.monotonic(),
-    )
+    leader = cluster.leader()
+    term = cluster.api("GET", "/v1/cluster")["term"]
+    begun = time.monotonic()
     cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
     for part in range(CHILDREN // 1000):
         cluster.apply(manifest(f"part{part}-", 1000), supervisor=f"part{part}")
@@ -70,5 +70,6 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     fleet.end()
     expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
     remark(
-        f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} ms, longest time between two renewals {fleet.longest_s:.1f} s of 10"
+        f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} "
+        f"ms, longest time between two renewals {fleet.longest_s:.1f} s of 10"
     )

@@ -1,4 +1,5 @@
-"""Servers come and go while others write: none of the acknowledged writes is lost, and no id comes back."""
+"""Servers come and go while others write: none of the acknowledged writes is lost, and no id comes
+back."""
 
 import json
 import os
@@ -14,7 +15,8 @@ REMOVED = 78  # the exit code of a server that is no member any more
 
 
 class Writer(threading.Thread):
-    """Writes names of its own, one after another, to whichever server answers; remembers what was acknowledged."""
+    """Writes names of its own, one after another, to whichever server answers; remembers what was
+    acknowledged."""
 
     def __init__(self, servers, prefix):
         super().__init__(daemon=True)
@@ -275,9 +277,8 @@ def a_server_alone_grows_to_three(cluster):
         writers = Writers(grown.servers)
         second = grown.join(2)
         for pause in (0.05, 0.15, 0.3):
-            time.sleep(
-                pause
-            )  # the moment does not matter: whatever it is, the server must come through
+            # The moment does not matter: whatever it is, the server must come through.
+            time.sleep(pause)
             second.end()
             second.start()
         wait_voters(first, (1, 2))

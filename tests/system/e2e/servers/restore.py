@@ -1,4 +1,5 @@
-"""All servers are lost, and a cluster is made again from a snapshot, at other addresses, while agents and children run on."""
+"""All servers are lost, and a cluster is made again from a snapshot, at other addresses, while
+agents and children run on."""
 
 import itertools
 import os
@@ -22,9 +23,8 @@ from servers.membership import Writer, names_at, wait_voters
 
 LEASE_MS = 20000  # children outlive a loss of a third of this; the era is settled after it
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 24))
-AGE_S = int(
-    os.environ.get("BROOD_SNAPSHOT_AGE_S", 0)
-)  # of the snapshot when the servers are lost; 0: a month, by shifted clocks
+# Of the snapshot when the servers are lost; 0: a month, by shifted clocks.
+AGE_S = int(os.environ.get("BROOD_SNAPSHOT_AGE_S", 0))
 MONTH_S = 30 * 24 * 3600
 NAME, NEXT_HOST = "servers.brood.test", "127.0.0.7"
 
@@ -69,8 +69,9 @@ def running(server, count):
 
 
 class Lost:
-    """Three servers and three agents, none of which `brood dev` knows of. The agents know the servers by a name; where
-    /etc/hosts cannot be replaced in a mount namespace, they are given the next server's address beforehand.
+    """Three servers and three agents, none of which `brood dev` knows of. The agents know the
+    servers by a name; where /etc/hosts cannot be replaced in a mount namespace, they are given the
+    next server's address beforehand.
     """
 
     def __init__(self, cluster):
@@ -130,7 +131,8 @@ class Lost:
 
 
 def keep_moving(server, names, seconds):
-    """Moves each of them in turn, with a write between two moves: once, and then for `seconds`. Returns the number of moves."""
+    """Moves each of them in turn, with a write between two moves: once, and then for `seconds`.
+    Returns the number of moves."""
     cluster, end = server.cluster, time.monotonic() + seconds
     for moves, name in enumerate(itertools.cycle(names)):
         if moves >= len(names):
@@ -154,8 +156,9 @@ def keep_moving(server, names, seconds):
 
 @scenario(servers=1, agents=1, seconds=240 + AGE_S)
 def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
-    """By the commands of docs/RECOVERY.md. What runs and is in the snapshot keeps its process; what was moved, made or removed since is
-    put right; never two of one name. At full size: BROOD_CHILDREN=200 BROOD_SNAPSHOT_AGE_S=3600."""
+    """By the commands of docs/RECOVERY.md. What runs and is in the snapshot keeps its process; what
+    was moved, made or removed since is put right; never two of one name. At full size:
+    BROOD_CHILDREN=200 BROOD_SNAPSHOT_AGE_S=3600."""
     file = os.path.join(cluster.directory, "kept")
     restarted, removed, moving, *moved = changed = [
         f"w-{number}" for number in range(3 + CHILDREN // 8)
@@ -255,8 +258,10 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
                 60 * cluster.slow,
             )
         remark(
-            f"{CHILDREN} children, the snapshot {age_s:.0f} s{'' if AGE_S else ', a shifted month'} and {moves} moves old; "
-            f"all {CHILDREN - len(changed)} unchanged ones kept their process; index {index}, then {restored_index}"
+            f"{CHILDREN} children, the snapshot {age_s:.0f} "
+            f"s{'' if AGE_S else ', a shifted month'} and {moves} moves old; "
+            f"all {CHILDREN - len(changed)} unchanged ones kept their process; index {index}, "
+            f"then {restored_index}"
         )
 
 
@@ -306,7 +311,8 @@ def a_restore_names_the_secret_that_a_start_beyond_loopback_needs(cluster):
 
 @scenario(servers=1, agents=1, seconds=60)
 def an_interrupted_restore_is_finished_by_recover_at_the_address_that_it_was_given(cluster):
-    """The state has another address of the server; server.json has the one that it was restored with."""
+    """The state has another address of the server; server.json has the one that it was restored
+    with."""
     file = os.path.join(cluster.directory, "kept")
     expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
     server = extra_server(cluster, "next", 1, [1])

@@ -37,12 +37,10 @@ class Pairs(threading.Thread):
 
     def __init__(self, cluster):
         super().__init__(daemon=True)
-        self.cluster, self.ending, self.acknowledged, self.fault = (
-            cluster,
-            threading.Event(),
-            0,
-            None,
-        )
+        self.cluster = cluster
+        self.ending = threading.Event()
+        self.acknowledged = 0
+        self.fault = None
         self.start()
 
     def run(self):
@@ -192,7 +190,8 @@ def copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
 
 @scenario(servers=1, agents=1, seconds=120)
 def copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
-    """The disk is not mounted, and then it is full: the copies that are there stay, and writes go on."""
+    """The disk is not mounted, and then it is full: the copies that are there stay, and writes go
+    on."""
     if not SmallDisk.possible():
         return
     folder = path_of(cluster, "copies")

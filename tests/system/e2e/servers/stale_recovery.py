@@ -1,4 +1,5 @@
-"""All servers are lost, and one is recovered from an older copy: nothing runs twice, and fences only grow."""
+"""All servers are lost, and one is recovered from an older copy: nothing runs twice, and fences
+only grow."""
 
 import os
 import shutil
@@ -43,7 +44,8 @@ def recover(cluster, copy, flags):
 # The lease is longer than the recovery takes: what runs must not end with it.
 @scenario(servers=3, agents=2, lease_ms=20000, restart=False, seconds=120)
 def a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
-    """`stays` is not touched after the copy; `moves`, `goes` and `comes` are. The witnesses see each process."""
+    """`stays` is not touched after the copy; `moves`, `goes` and `comes` are. The witnesses see
+    each process."""
     for name in ("stays", "moves", "goes"):
         cluster.put(cluster.witness_spec(name))
     index = cluster.get("/v1/children").index

@@ -1,4 +1,5 @@
-"""From one release to another and back, one process at a time: children run on, and no write is lost."""
+"""From one release to another and back, one process at a time: children run on, and no write is
+lost."""
 
 import json
 import os
@@ -71,7 +72,8 @@ def wardens_said(cluster, word):
 
 
 def expect_one_state(cluster):
-    """What two releases have made of the same log, one after the other, is the same on every server."""
+    """What two releases have made of the same log, one after the other, is the same on every
+    server."""
 
     def shown(server):
         return [
@@ -181,9 +183,8 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
         cluster.install(build)
         for restart in steps:
             restart(cluster)
-            time.sleep(
-                1.2 * cluster.lease_ms / 1000
-            )  # each lease must have been renewed between the two releases
+            # Each lease must have been renewed between the two releases.
+            time.sleep(1.2 * cluster.lease_ms / 1000)
         expect_one_state(cluster)
         with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
             expect_equal(
@@ -208,10 +209,12 @@ def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     )
     expect(
         written == [(number, 1) for number in range(int(found["acknowledged"]))],
-        f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes made, once each",
+        f"{len(written)} children are not what {found['acknowledged']:.0f} acknowledged writes "
+        "made, once each",
     )
     remark(
-        f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; longest pause {found['longest_gap']:.0f} ms"
+        f"{len(written)} writes acknowledged, {found['rate']:.0f} a second, none lost; "
+        f"longest pause {found['longest_gap']:.0f} ms"
     )
 
 
