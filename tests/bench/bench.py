@@ -9,15 +9,14 @@ import time
 
 import verdict
 from cluster import DevCluster
-from harness import free_port
-from programs import fetch
+from harness import expect_equal, free_port
+from programs import NOWHERE, fetch
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-NOWHERE = {"placement": {"require": ["planet == mars"]}}  # specs without processes
 GROUPS = {}
-FIGURES = {"now": {}, "former": {}}  # of each build: name → verdict.Figure
+FIGURES = {"this": {}, "other": {}}  # of each build: name → verdict.Figure
 NAMED_ONLY = set()  # groups that take long: measured when they are named
-measured = "now"  # the build whose turn it is
+measured = "this"  # the build whose turn it is
 
 
 def group(function):
@@ -30,9 +29,9 @@ def named_only(function):
     return group(function)
 
 
-def say(name, value, unit):
+def report(name, value, unit):
     FIGURES[measured].setdefault(name, verdict.Figure(unit, [])).values.append(value)
-    print(f"{'former_' if measured == 'former' else ''}{name} {value:.6g} {unit}", flush=True)
+    print(f"{'other_' if measured == 'other' else ''}{name} {value:.6g} {unit}", flush=True)
 
 
 def note(text):
@@ -42,14 +41,14 @@ def note(text):
 def busy_share(seconds=0.3):
     """The share of all processors that is busy during `seconds`."""
 
-    def look():
+    def ticks():
         with open("/proc/stat", encoding="ascii") as file:
             fields = [int(field) for field in file.readline().split()[1:9]]
         return sum(fields), fields[3] + fields[4]
 
-    before = look()
+    before = ticks()
     time.sleep(seconds)
-    after = look()
+    after = ticks()
     return 1 - (after[1] - before[1]) / max(1, after[0] - before[0])
 
 
@@ -88,7 +87,7 @@ class Table:
             for name, (unit, combine) in self.columns.items():
                 value = combine(cells[name]) if cells.get(name) else None
                 if value is not None:
-                    say(re.sub(r"[^a-z0-9]+", "_", f"{self.title}_{row}_{name}"), value, unit)
+                    report(re.sub(r"[^a-z0-9]+", "_", f"{self.title}_{row}_{name}"), value, unit)
                 line.append(
                     "-"
                     if value is None
@@ -122,19 +121,24 @@ def note_verdicts(title, rows):
     return counts
 
 
-def judge_figures():
-    """Prints the last tables. Returns how many targets are missed."""
+def note_results(skipped):
+    """Prints the last tables, for the groups in `Bench.skipped`. Returns whether a target fails."""
     with open(os.path.join(HERE, "targets"), encoding="utf-8") as file:
-        targets = [line for line in file if line.strip() and not line.startswith("#")]
-    note_verdicts("beside the former build", verdict.beside_former(**FIGURES))
-    return note_verdicts("targets", verdict.beside_targets(**FIGURES, targets=targets))["MISSED"]
+        targets = verdict.parse_targets(file)
+    expect_equal(targets.keys() - GROUPS.keys(), set(), "unknown groups in the file targets")
+    note_verdicts("beside the other build", verdict.beside_other(**FIGURES))
+    counts = note_verdicts("targets", verdict.beside_targets(FIGURES["this"], targets, skipped))
+    for name, reasons in skipped.items():
+        for reason in sorted(reasons):
+            note(f"not measured in {name}: {reason}")
+    return bool(counts["MISSED"] or counts["NO FIGURE"])
 
 
 def percentile(values, share):
     return sorted(values)[min(len(values) - 1, int(len(values) * share))]
 
 
-def cluster_ask(address, method, path, body=None, timeout=10):
+def request_json(address, method, path, body=None, timeout=10):
     """(status, JSON or text); a connection of its own. OSError when nobody answers."""
     answer = fetch(address, method, path, body, timeout)
     return (
@@ -144,13 +148,20 @@ def cluster_ask(address, method, path, body=None, timeout=10):
 
 
 class Bench:
-    """What a group gets. `options.build` is measured with the programs of `options.tools`. Peers
-    and bounds are left out while the `former` build has its turn."""
+    """What a group gets. `options.build` is measured with the programs of `options.tools`.
+    `is_other`: this is the build given with --beside, for which peers and bounds are left out."""
 
-    def __init__(self, options, former=False):
-        self.options, self.former = options, former
+    def __init__(self, options, is_other=False):
+        self.options, self.is_other = options, is_other
+        self.group = None  # the one that runs
+        self.skipped = {}  # of each group that has run: what it could not measure, and why
         self.seconds = options.seconds
         self.directories = []
+
+    def skip(self, reason):
+        """The group cannot measure all of its figures on this machine."""
+        self.skipped[self.group].add(reason)
+        note(f"not measured: {reason}")
 
     def directory(self):
         self.directories.append(tempfile.mkdtemp(prefix="brood-bench-", dir=self.options.scratch))
@@ -183,14 +194,14 @@ class Bench:
         if not rate:
             note(f"{name}: wrk said {done.stdout[-200:]} {done.stderr[-200:]}")
             return 0.0
-        say(name, float(rate.group(1)), "1/s")
+        report(name, float(rate.group(1)), "1/s")
         for part in ("50", "99"):
             value, unit = re.search(rf"\b{part}%\s+([\d.]+)(us|ms|s)\b", done.stdout).groups()
-            say(f"{name}_p{part}", float(value) * {"us": 0.001, "ms": 1, "s": 1000}[unit], "ms")
+            report(f"{name}_p{part}", float(value) * {"us": 0.001, "ms": 1, "s": 1000}[unit], "ms")
         wrong = re.search(r"Non-2xx or 3xx responses: (\d+)", done.stdout)
         broken = re.search(r"Socket errors: (.*)", done.stdout)
         if wrong:
-            say(f"{name}_errors", int(wrong.group(1)), "requests")
+            report(f"{name}_errors", int(wrong.group(1)), "requests")
         if broken:
             note(f"{name}: socket errors {broken.group(1)}")
         return float(rate.group(1))

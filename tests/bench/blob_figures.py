@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import time
 
-from bench import group, median, say
+from bench import group, median, report
 from harness import call, expect
 from writer import Load
 
@@ -111,9 +111,9 @@ def measure_p99(bench, cluster, path):
     return {"put_p99_without_blobs": writers.finish()["p99"], "put_p99_beside_blobs": beside}
 
 
-def say_medians(rounds):
+def report_medians(rounds):
     for name in rounds[0]:
-        say(name, median([figures[name] for figures in rounds]), "ms")
+        report(name, median([figures[name] for figures in rounds]), "ms")
 
 
 @group
@@ -122,13 +122,13 @@ def blob_figures(bench):
     path = os.path.join(cluster.directory, "build")
     try:
         before = peaks_kib(cluster)
-        say_medians([measure_times(cluster, path) for _ in range(bench.options.repeats)])
-        say(
+        report_medians([measure_times(cluster, path) for _ in range(bench.options.repeats)])
+        report(
             "blob_memory_growth",
             max(now - then for now, then in zip(peaks_kib(cluster), before)) / 1024,
             "MiB",
         )
-        say_medians([measure_p99(bench, cluster, path) for _ in range(bench.options.repeats)])
+        report_medians([measure_p99(bench, cluster, path) for _ in range(bench.options.repeats)])
     finally:
         cluster.stop()
         shutil.rmtree(cluster.data)  # gigabytes

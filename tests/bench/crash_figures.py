@@ -12,7 +12,7 @@ import socket
 import sys
 import time
 
-from bench import group, note, percentile, say
+from bench import group, percentile, report
 from harness import wait_until
 from spawns import own_cgroup, spawns
 
@@ -38,13 +38,13 @@ class Watch:
     def __init__(self, cluster):
         self.connection = http.client.HTTPConnection(cluster.address(cluster.leader()), timeout=10)
 
-    def ask(self, name, index=None):
+    def request(self, name, index=None):
         self.connection.request(
             "GET", f"/v1/children/{name}" + (f"?index={index}&wait_ms=30000" if index else "")
         )
 
     def await_running(self, name, unless_pid=None):
-        """After `ask`. Returns the index, and when the answer arrived."""
+        """After `request`. Returns the index, and when the answer arrived."""
         while True:
             self.connection.sock.recv(1, socket.MSG_PEEK)
             arrived_ns = time.monotonic_ns()
@@ -52,7 +52,7 @@ class Watch:
             child, index = json.load(response), response.headers["X-Brood-Index"]
             if child["state"] == "running" and child["pid"] != unless_pid:
                 return index, arrived_ns
-            self.ask(name, index)
+            self.request(name, index)
 
 
 def kill_in_turn(cluster, names, rounds, watch=None):
@@ -68,8 +68,8 @@ def kill_in_turn(cluster, names, rounds, watch=None):
         time.sleep(PAUSE_S / 2)
         pid = start_of(name, number)[2]
         if watch:
-            watch.ask(name)
-            watch.ask(name, watch.await_running(name)[0])
+            watch.request(name)
+            watch.request(name, watch.await_running(name)[0])
         time.sleep(PAUSE_S / 2)
         began_ns = time.monotonic_ns()
         os.kill(pid, signal.SIGKILL)
@@ -82,9 +82,9 @@ def kill_in_turn(cluster, names, rounds, watch=None):
     ], visible
 
 
-def say_times(name, times):
-    say(f"{name}_p50", percentile(times, 0.5), "ms")
-    say(f"{name}_p99", percentile(times, 0.99), "ms")
+def report_times(name, times):
+    report(f"{name}_p50", percentile(times, 0.5), "ms")
+    report(f"{name}_p99", percentile(times, 0.99), "ms")
 
 
 def measure(bench, title, count, rounds, *options):
@@ -99,11 +99,11 @@ def measure(bench, title, count, rounds, *options):
         cluster.apply([{"name": name, "command": command, **AT_ONCE} for name in names])
         cluster.wait_all_running(count)
         started, visible = kill_in_turn(cluster, names, rounds, Watch(cluster))
-        say_times(f"{title}_to_started", started)
-        say_times(f"{title}_to_visible", visible)
+        report_times(f"{title}_to_started", started)
+        report_times(f"{title}_to_visible", visible)
         if not own_cgroup():
-            note("no cgroup can be made here: no bare spawn")
-        elif not bench.former:
+            bench.skip("a bare spawn needs a writable cgroup")
+        elif not bench.is_other:
             names = [f"bare-{number}" for number in range(count)]
             with contextlib.ExitStack() as parents:
                 for name in names:
@@ -112,7 +112,7 @@ def measure(bench, title, count, rounds, *options):
                             bench, "again", rounds + 1, *command, environment={"BROOD_NAME": name}
                         )
                     )
-                say_times(f"{title}_to_bare_spawn", kill_in_turn(cluster, names, rounds)[0])
+                report_times(f"{title}_to_bare_spawn", kill_in_turn(cluster, names, rounds)[0])
     finally:
         cluster.stop()
 

@@ -6,9 +6,9 @@ import shutil
 import struct
 import subprocess
 
-from bench import cluster_ask, group, note, say
+from bench import request_json, group, report
 from harness import Failure
-from servers import Etcd, Servers
+from servers import Brood, Etcd
 
 # A PutRequest in protobuf: a key, and a value of 150 bytes as in etcd-put.lua. h2load repeats one
 # body, so etcd has one key to find where brood has 10,000. It logs and stores a new revision for
@@ -25,7 +25,7 @@ def grpc_rate(bench, etcd, connections, streams):
 
     def revision():
         return int(
-            cluster_ask(leader, "POST", "/v3/kv/range", {"key": "AA=="})[1]["header"]["revision"]
+            request_json(leader, "POST", "/v3/kv/range", {"key": "AA=="})[1]["header"]["revision"]
         )
 
     before = revision()
@@ -59,21 +59,21 @@ def grpc_rate(bench, etcd, connections, streams):
 def etcd_figures(bench):
     """Three servers of each kind take turns. gRPC can also share one connection among all writers,
     which HTTP/1.1 cannot."""
-    if bench.former:
+    if bench.is_other:
         return
     if not shutil.which("etcd") or not shutil.which("h2load"):
-        note("etcd or h2load is not installed (Debian: etcd-server, nghttp2-client): not compared")
+        bench.skip("etcd or h2load is not installed (Debian: etcd-server, nghttp2-client)")
         return
-    etcd, servers = Etcd(bench), Servers(bench)
+    etcd, servers = Etcd(bench), Brood(bench)
     try:
         etcd.start()
         servers.start()
         servers.fill()
         for count in (1, 64, 256):
             bench.wrk(f"put_beside_etcd_c{count}", servers.url(servers.leader()), count, "put.lua")
-            say(f"etcd_grpc_put_c{count}", grpc_rate(bench, etcd, count, 1), "1/s")
+            report(f"etcd_grpc_put_c{count}", grpc_rate(bench, etcd, count, 1), "1/s")
             if count > 1:
-                say(f"etcd_grpc_put_{count}_streams", grpc_rate(bench, etcd, 1, count), "1/s")
+                report(f"etcd_grpc_put_{count}_streams", grpc_rate(bench, etcd, 1, count), "1/s")
             bench.wrk(f"etcd_put_c{count}", etcd.url(etcd.leader()), count, "etcd-put.lua")
     finally:
         servers.stop()

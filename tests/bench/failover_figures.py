@@ -10,7 +10,7 @@ import time
 
 from bench import Table, group, note, percentile
 from harness import call, expect, isolate
-from servers import Etcd, Servers
+from servers import Brood, Etcd
 from writer import Load
 
 MACHINE_LOST = "lost"  # in place of a signal
@@ -23,22 +23,22 @@ SLOW_KILLS_AT_ONCE = 2  # of etcd at its defaults, where each takes seconds
 def own_network():
     """Yields whether packets can be dropped meanwhile: in a network namespace of this thread's
     own."""
-    with open("/proc/thread-self/ns/net", "rb") as former:
+    with open("/proc/thread-self/ns/net", "rb") as original:
         isolated = bool(shutil.which("nft")) and isolate()
         try:
             yield isolated
         finally:
             if isolated:
                 expect(
-                    ctypes.CDLL(None).setns(former.fileno(), 0) == 0,
-                    "cannot return to the former network",
+                    ctypes.CDLL(None).setns(original.fileno(), 0) == 0,
+                    "cannot return to the original network",
                 )
 
 
 def contenders(bench, isolated):
     """name → (what makes the cluster, the signal for its leader)."""
     found = {
-        f"brood {how}": (lambda: Servers(bench), number)
+        f"brood {how}": (lambda: Brood(bench), number)
         for how, number in (
             ("killed", signal.SIGKILL),
             ("stalled", signal.SIGSTOP),
@@ -46,10 +46,10 @@ def contenders(bench, isolated):
         )
     }
     if isolated:
-        found["brood silent"] = (lambda: Servers(bench), MACHINE_LOST)
+        found["brood silent"] = (lambda: Brood(bench), MACHINE_LOST)
     else:
-        note("a silent machine is not measured: that needs root, and nft (Debian: nftables)")
-    if bench.former:
+        bench.skip("a silent machine needs root, and nft (Debian: nftables)")
+    if bench.is_other:
         return found
     if shutil.which("etcd"):
         found["etcd killed"] = (lambda: Etcd(bench), signal.SIGKILL)
@@ -58,7 +58,7 @@ def contenders(bench, isolated):
             signal.SIGKILL,
         )
     else:
-        note("etcd is not installed (Debian: etcd-server): not compared")
+        bench.skip("etcd is not installed (Debian: etcd-server)")
     return found
 
 

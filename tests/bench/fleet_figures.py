@@ -9,7 +9,7 @@ import random
 import re
 import time
 
-from bench import cpu_ns, group, median, memory_kib, note, percentile, say
+from bench import cpu_ns, group, median, memory_kib, note, percentile, report
 from fleet import Fleet
 from harness import wait_until
 
@@ -40,7 +40,7 @@ class Dashboard:
 
     def __init__(self, fleet, server, index):
         self.fleet, self.server, self.client, self.changed = fleet, server, fleet.client(), set()
-        self.child_query = "" if fleet.early_build else f"?stale&min_index={index}"
+        self.child_query = f"?stale&min_index={index}"
         fleet.loop.start(
             self.client.request(
                 server, "GET", f"/v1/events?after={index}", seconds=3600, on_bytes=self.on_events
@@ -59,7 +59,7 @@ class Dashboard:
         while True:
             polls += 1
             await self.client.request(self.server, "GET", "/v1/cluster")
-            if self.fleet.early_build or polls % 30 == 0:
+            if polls % 30 == 0:
                 await self.client.request(self.server, "GET", "/v1/nodes?limit=1000")
                 await self.client.request(self.server, "GET", "/v1/supervisors?limit=1000")
             await self.fleet.loop.sleep(2)
@@ -119,7 +119,7 @@ def place(fleet, count):
     return max(fleet.arrived.values()) - began
 
 
-def say_rest(name, cluster, seconds):
+def report_rest(name, cluster, seconds):
     """The median of three periods. At rest a snapshot is taken once in minutes, but the first is
     due about when all is placed."""
 
@@ -128,10 +128,10 @@ def say_rest(name, cluster, seconds):
         time.sleep(seconds)
         return (spent_ms(cluster) - before) / seconds
 
-    say(f"{name}_servers_at_rest", median([period() for _ in range(3)]), "ms/s")
+    report(f"{name}_servers_at_rest", median([period() for _ in range(3)]), "ms/s")
 
 
-def say_put_to_agent(name, fleet, count, gap_s):
+def report_put_to_agent(name, fleet, count, gap_s):
     """The PUTs go to each server in turn, at random times."""
     client, sent, total = fleet.client(), {}, len(fleet.arrived) + count
 
@@ -149,13 +149,13 @@ def say_put_to_agent(name, fleet, count, gap_s):
         fleet.loop.start(put(number))
     wait_until("all have arrived", lambda: len(fleet.arrived) == total, 30, 0.5)
     took = [(fleet.arrived[child] - at) * 1000 for child, at in sent.items()]
-    say(f"{name}_put_to_agent_p50", percentile(took, 0.5), "ms")
-    say(f"{name}_put_to_agent_p99", percentile(took, 0.99), "ms")
+    report(f"{name}_put_to_agent_p50", percentile(took, 0.5), "ms")
+    report(f"{name}_put_to_agent_p99", percentile(took, 0.99), "ms")
 
 
-def say_errors(name, fleet):
+def report_errors(name, fleet):
     """Requests that failed or timed out, and leases that ran out, since the start."""
-    say(f"{name}_errors", len(fleet.errors) + len(fleet.ran_out), "requests")
+    report(f"{name}_errors", len(fleet.errors) + len(fleet.ran_out), "requests")
     if fleet.errors:
         note(f"the first: {fleet.errors[0]}")
 
@@ -166,18 +166,18 @@ def fleet_figures(bench):
     1,000 readers and 200 dashboards."""
     with fleet_of(bench, 1000) as (cluster, fleet):
         place(fleet, 10000)
-        say_rest("fleet", cluster, 5)  # one long poll of each agent
-        say_put_to_agent("fleet", fleet, 200, 0.025)
-        say_errors("fleet", fleet)
+        report_rest("fleet", cluster, 5)  # one long poll of each agent
+        report_put_to_agent("fleet", fleet, 200, 0.025)
+        report_errors("fleet", fleet)
         index = cluster.api("GET", "/v1/cluster")["index"]
         for number in range(1000):
             fleet.loop.start(reader(fleet, fleet.server_of(number), f"part0-{number}"))
         for number in range(200):
             Dashboard(fleet, fleet.server_of(number), index)
         time.sleep(2)
-        say_rest("fleet_watched", cluster, 4)
-        say_put_to_agent("fleet_watched", fleet, 101, 0.1)
-        say_errors("fleet_watched", fleet)
+        report_rest("fleet_watched", cluster, 4)
+        report_put_to_agent("fleet_watched", fleet, 101, 0.1)
+        report_errors("fleet_watched", fleet)
 
 
 @group
@@ -185,11 +185,13 @@ def placing_figures(bench):
     """100,000 children on 1,000 nodes, in manifests of 1,000. A server remembers its longest turn
     for 10 to 20 s."""
     with fleet_of(bench, 1000) as (cluster, fleet):
-        count = min(CHILDREN, 10000) if fleet.early_build else CHILDREN  # it would take minutes
+        count = CHILDREN
         note(f"{count} children")
         before, own = spent_ms(cluster), time.process_time()
-        say("fleet_placed", count / place(fleet, count), "1/s")
-        say("fleet_placing_servers_work_a_child", (spent_ms(cluster) - before) * 1000 / count, "us")
+        report("fleet_placed", count / place(fleet, count), "1/s")
+        report(
+            "fleet_placing_servers_work_a_child", (spent_ms(cluster) - before) * 1000 / count, "us"
+        )
         note(
             f"the simulated agents took {(time.process_time() - own) * 1e6 / count:.0f} us a child"
         )
@@ -197,33 +199,31 @@ def placing_figures(bench):
             cluster.get("/metrics", server=server).text for server in cluster.numbers()
         )
         for turn in ("longest_turn", "longest_turn_processor"):
-            say(
+            report(
                 f"fleet_placing_{turn}",
                 1000
                 * max(map(float, re.findall(rf"^brood_loop_{turn}_seconds (\S+)", metrics, re.M))),
                 "ms",
             )
-        say_errors("fleet_placing", fleet)
+        report_errors("fleet_placing", fleet)
 
 
 @group
 def large_fleet_figures(bench):
     """3,000 nodes with 10 children each; at last their leader is killed. It needs a hard limit of
     20,000 descriptors."""
-    if bench.former:
-        return
     with fleet_of(bench, 3000) as (cluster, fleet):
-        say("fleet_3000_placed", 30000 / place(fleet, 30000), "1/s")
-        say_rest("fleet_3000", cluster, 5)
-        say_put_to_agent("fleet_3000", fleet, 101, 0.025)
+        report("fleet_3000_placed", 30000 / place(fleet, 30000), "1/s")
+        report_rest("fleet_3000", cluster, 5)
+        report_put_to_agent("fleet_3000", fleet, 101, 0.025)
         leader = f"server-{cluster.leader()}"
-        say("fleet_3000_leader_rss", memory_kib(cluster.pid(leader))[0] / 1024, "MiB")
-        say(
+        report("fleet_3000_leader_rss", memory_kib(cluster.pid(leader))[0] / 1024, "MiB")
+        report(
             "fleet_3000_leader_descriptors",
             len(os.listdir(f"/proc/{cluster.pid(leader)}/fd")),
             "descriptors",
         )
-        say_errors("fleet_3000", fleet)
+        report_errors("fleet_3000", fleet)
         cluster.kill(leader)
         killed = time.monotonic()
         wait_until(
@@ -232,4 +232,4 @@ def large_fleet_figures(bench):
             30,
             0.2,
         )
-        say("fleet_3000_leases_lost_with_the_leader", len(fleet.ran_out), "leases")
+        report("fleet_3000_leases_lost_with_the_leader", len(fleet.ran_out), "leases")

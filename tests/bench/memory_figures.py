@@ -3,7 +3,7 @@
 import os
 import time
 
-from bench import apply_nowhere, group, median, memory_kib, say
+from bench import apply_nowhere, group, median, memory_kib, report
 from harness import expect, wait_until
 
 REST_S = 1.5
@@ -16,11 +16,11 @@ def anonymous_kib(pid):
         return next(int(line.split()[1]) for line in file if line.startswith("Anonymous:"))
 
 
-def say_memory(pid, name, unit):
+def report_memory(pid, name, unit):
     """`name` has a {} for the kind of memory. Returns the anonymous KiB."""
     sizes = dict(zip(("rss", "pss"), memory_kib(pid)), anonymous=anonymous_kib(pid))
     for kind, size in sizes.items():
-        say(name.format(kind), size / {"KiB": 1, "MiB": 1024}[unit], unit)
+        report(name.format(kind), size / {"KiB": 1, "MiB": 1024}[unit], unit)
     return sizes["anonymous"]
 
 
@@ -29,7 +29,7 @@ def measure_agent(bench):
     try:
         pid = cluster.pid("agent-n1")
         time.sleep(REST_S)
-        empty = say_memory(pid, "agent_{}_0_children", "KiB")
+        empty = report_memory(pid, "agent_{}_0_children", "KiB")
         measure_command(bench.options.brood, "--server", cluster.url(1), "ps")
         cluster.apply(
             [
@@ -43,9 +43,9 @@ def measure_agent(bench):
         )
         cluster.wait_all_running(1000, 60)
         time.sleep(REST_S)
-        say(
+        report(
             "agent_bytes_a_child",
-            (say_memory(pid, "agent_{}_1000_children", "KiB") - empty) * 1024 / 1000,
+            (report_memory(pid, "agent_{}_1000_children", "KiB") - empty) * 1024 / 1000,
             "B",
         )
     finally:
@@ -60,7 +60,7 @@ def measure_command(*command):
         )
         expect(status == 0, f"{command} has failed")
         usages.append(usage)
-    say(
+    report(
         "command_processor",
         median([usage.ru_utime + usage.ru_stime for usage in usages]) * 1000,
         "ms",
@@ -80,7 +80,7 @@ def measure_servers(bench):
             time.sleep(REST_S)
             leader = cluster.leader()
             for role, server in (("leader", leader), ("follower", 1 + leader % 3)):
-                say_memory(
+                report_memory(
                     cluster.pid(f"server-{server}"), f"server_{{}}_{total}_specs_{role}", "MiB"
                 )
     finally:

@@ -4,9 +4,9 @@ go meanwhile."""
 import subprocess
 import time
 
-from bench import Table, cluster_ask, cpu_ns, group, median, named_only, note
+from bench import Table, request_json, cpu_ns, group, median, named_only, note
 from harness import Failure, wait_until
-from servers import Servers
+from servers import Brood
 from writer import Load
 
 STREAM = {
@@ -41,7 +41,7 @@ def check_none_failed(table):
 def steady_figures(bench):
     """Write rate and latency: closed loops of 1 to 256 writers, and open loops at fixed rates."""
     table = Table("steady", STREAM)
-    servers = Servers(bench)
+    servers = Brood(bench)
     try:
         servers.start()
         servers.fill()
@@ -66,7 +66,7 @@ def transport_figures(bench):
     table = Table("transport", columns)
     for repeat in range(bench.options.repeats):
         for peers in ("plain", "hmac", "tls"):
-            servers = Servers(bench, peers)
+            servers = Brood(bench, peers)
             try:
                 servers.start()
                 servers.fill()
@@ -128,7 +128,7 @@ def remove(servers, number):
 
     def taken():
         return (
-            cluster_ask(
+            request_json(
                 servers.address(servers.leader()), "DELETE", f"/v1/cluster/servers/{number}"
             )[0]
             == 202
@@ -162,7 +162,7 @@ def membership_figures(bench):
         },
     )
     for _ in range(bench.options.repeats):
-        servers = Servers(bench)
+        servers = Brood(bench)
         try:
             servers.start()
             servers.fill()
@@ -222,7 +222,7 @@ def membership_figures(bench):
 
 def hand_over(servers):
     before = servers.leader()
-    status, answer = cluster_ask(servers.address(before), "POST", "/v1/cluster/transfer")
+    status, answer = request_json(servers.address(before), "POST", "/v1/cluster/transfer")
     if status != 202:
         raise Failure(f"POST /v1/cluster/transfer: {status} {answer}")
     wait_until("another server leads", lambda: servers.leader() != before, 20, 0.01)
@@ -246,7 +246,7 @@ def election_figures(bench):
         },
     )
     for election_ms, heartbeat_ms in ((150, 15), (200, 20), (300, 30)):
-        servers = Servers(bench, "hmac", election_ms, heartbeat_ms)
+        servers = Brood(bench, "hmac", election_ms, heartbeat_ms)
         try:
             servers.start()
             servers.fill()

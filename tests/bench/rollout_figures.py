@@ -4,11 +4,14 @@ import json
 import signal
 import time
 
-from bench import NOWHERE, cpu_ns, group, median, memory_kib, say
+from bench import cpu_ns, group, median, memory_kib, report
 from cluster import Cluster
 from harness import expect_equal, free_port, wait_until
+from programs import NOWHERE
 
 WRITES = 50
+# The log in memory, up to 32 MiB with or without generations, would hide what they take.
+SHORT_LOG = ["--snapshot-threshold", "64", "--snapshot-trailing", "16"]
 
 
 def spec(number, release):
@@ -37,8 +40,8 @@ def measure_writes(cluster, name, method, path, bodies):
         )
         times.append(time.monotonic() - began)
         expect_equal(answer.status, 200, name)
-    say(f"{name}_p50", median(times) * 1000, "ms")
-    say(f"{name}_leader_processor", (cpu_ns(pid) - before) / len(times) / 1e6, "ms")
+    report(f"{name}_p50", median(times) * 1000, "ms")
+    report(f"{name}_leader_processor", (cpu_ns(pid) - before) / len(times) / 1e6, "ms")
 
 
 def measure_one_change(cluster):
@@ -55,8 +58,8 @@ def measure_one_change(cluster):
         "/v1/apply",
         [json.dumps({"children": [spec(0, 1 + i), *others]}).encode() for i in range(WRITES)],
     )
-    say("apply_1_of_1000_entries", (revision(cluster) - before) / WRITES, "entries")
-    say(
+    report("apply_1_of_1000_entries", (revision(cluster) - before) / WRITES, "entries")
+    report(
         "apply_1_of_1000_touched",
         sum(child["modify_index"] > before for child in cluster.children()),
         "children",
@@ -84,21 +87,11 @@ def measure_entries(cluster):
             timeout=120,
         )
         if changed:
-            say(
+            report(
                 f"rollout_{changed}_of_20_entries_each",
                 (revision(cluster) - before) / changed,
                 "entries",
             )
-
-
-class ShortLog(Cluster):
-    """The log in memory, up to 32 MiB after so many writes with or without generations, would hide
-    what they take."""
-
-    def new_server(self, number):
-        server = super().new_server(number)
-        server.flags = ["--snapshot-threshold", "64", "--snapshot-trailing", "16"]
-        return server
 
 
 def measure_generations(cluster):
@@ -110,19 +103,19 @@ def measure_generations(cluster):
             cluster.apply([spec(number, release) for number in range(start, start + 1000)])
         wait_until("the last child has its reason", lambda: cluster.child("k09999")["reason"], 60)
         if release % 20 == 0:
-            say(
+            report(
                 f"server_rss_10000_specs_{release}_releases",
                 memory_kib(server.process.pid)[0] / 1024,
                 "MiB",
             )
-            say(
+            report(
                 f"snapshot_10000_specs_{release}_releases",
                 len(cluster.get("/v1/cluster/snapshot").body) / 2**20,
                 "MiB",
             )
             server.end(signal.SIGTERM)
             cluster.start(120)
-            say(
+            report(
                 f"server_rss_10000_specs_{release}_releases_restarted",
                 memory_kib(server.process.pid)[0] / 1024,
                 "MiB",
@@ -136,12 +129,12 @@ def measure_generations(cluster):
 def rollout_figures(bench):
     """An apply that changes one child of 1000, beside a PUT; log entries of a rollout; memory for
     20 generations of 10000 specs."""
-    for kind, servers, agents, measure in (
-        (Cluster, 3, 0, measure_one_change),
-        (Cluster, 1, 1, measure_entries),
-        (ShortLog, 1, 0, measure_generations),
+    for servers, agents, flags, measure in (
+        (3, 0, [], measure_one_change),
+        (1, 1, [], measure_entries),
+        (1, 0, SHORT_LOG, measure_generations),
     ):
-        cluster = kind(bench.options, bench.directory(), free_port(), servers, agents)
+        cluster = Cluster(bench.options, bench.directory(), free_port(), servers, agents, flags)
         try:
             cluster.start()
             measure(cluster)

@@ -5,22 +5,20 @@ import base64
 import os
 import shutil
 import signal
-import subprocess
 
-from bench import NOWHERE, cluster_ask
+from bench import request_json
 from cluster import Cluster
-from credentials import Credentials
+from credentials import Servers
 from harness import free_port, wait_until
-from programs import Program
+from programs import NOWHERE, Program
 
 
-class Members(Cluster):
-    """Three servers at first; others may join and leave. They share the load generator's session,
-    and so its scheduling group."""
+class Members:
+    """A mixin for a Cluster of three servers, which others may join and leave."""
 
-    def __init__(self, bench, flags):
-        super().__init__(bench.options, bench.directory(), free_port())
-        self.flags, self.members, self.keep = flags, super().numbers(), bench.options.keep
+    def __init__(self, bench, **options):
+        super().__init__(bench.options, bench.directory(), free_port(), **options)
+        self.members, self.keep = super().numbers(), bench.options.keep
 
     def numbers(self):
         return list(self.members)
@@ -31,29 +29,22 @@ class Members(Cluster):
             shutil.rmtree(self.directory, ignore_errors=True)
 
 
-class Servers(Members):
-    """brood's. `peers`: "plain" (neither secret nor TLS), "hmac" or "tls"."""
+class Brood(Members, Servers):
+    """`peers`: "plain" (neither secret nor TLS), "hmac" or "tls"."""
 
     def __init__(self, bench, peers="hmac", election_ms=None, heartbeat_ms=None):
+        timers = ["--election-ms", str(election_ms), "--heartbeat-ms", str(heartbeat_ms)]
         super().__init__(
             bench,
-            ["--election-ms", str(election_ms), "--heartbeat-ms", str(heartbeat_ms)]
-            if election_ms
-            else [],
+            secret=peers == "hmac",
+            tls=peers == "tls",
+            spares=3,
+            server_flags=timers if election_ms else [],
         )
-        # Also for three that join.
-        self.peers = peers
-        self.credentials = Credentials(self.directory, range(1, 7))
-        self.help = subprocess.check_output([self.brood, "server", "--help"], text=True)
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = self.flags + self.credentials.flags(
-            number, secret=self.peers == "hmac", tls=self.peers == "tls"
-        )
-        if "--insecure" not in self.help:  # a build from before closed clusters
-            server.flags.remove("--insecure")
-        server.options.clear()
+        server.options.clear()  # shares the load generator's session, and so its scheduling group
         return server
 
     def join(self, number):
@@ -92,16 +83,16 @@ class Servers(Members):
                 }
                 for i in range(start, start + 1000)
             ]
-            status, answer = cluster_ask(leader, "POST", "/v1/apply", {"children": children}, 30)
+            status, answer = request_json(leader, "POST", "/v1/apply", {"children": children}, 30)
             if status != 200:
                 raise OSError(f"POST /v1/apply: {status} {answer}")
 
 
-class Etcd(Members):
+class Etcd(Members, Cluster):
     """etcd's, with its defaults but for `flags`."""
 
     def __init__(self, bench, *flags):
-        super().__init__(bench, flags)
+        super().__init__(bench, server_flags=flags)
 
     def new_server(self, number):
         peers = {other: f"http://127.0.0.1:{self.port + other}" for other in self.numbers()}
@@ -128,17 +119,17 @@ class Etcd(Members):
                 "new",
                 "--initial-cluster",
                 ",".join(f"m{other}={url}" for other, url in peers.items()),
-                *self.flags,
+                *self.server_flags,
             ],
         )
         server.options.clear()
         return server
 
     def leader(self):
-        def ask():
+        def find():
             for number in self.numbers():
                 try:
-                    answer = cluster_ask(
+                    answer = request_json(
                         self.address(number), "POST", "/v3/maintenance/status", {}, 2
                     )[1]
                     if answer["header"]["member_id"] == answer["leader"]:
@@ -147,11 +138,11 @@ class Etcd(Members):
                     continue
             return 0
 
-        return wait_until("an etcd leads", ask, 30)
+        return wait_until("an etcd leads", find, 30)
 
     def ready(self):
         key = base64.b64encode(b"ready").decode()
         return all(
-            cluster_ask(address, "POST", "/v3/kv/put", {"key": key, "value": key}, 2)[0] == 200
+            request_json(address, "POST", "/v3/kv/put", {"key": key, "value": key}, 2)[0] == 200
             for address in self.addresses()
         )

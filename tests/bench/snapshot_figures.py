@@ -4,9 +4,10 @@ import os
 import subprocess
 import time
 
-from bench import NOWHERE, cluster_ask, group, median, note, say
+from bench import request_json, group, median, note, report
 from harness import free_port, wait_until
-from servers import Servers
+from programs import NOWHERE
+from servers import Brood
 from writer import Load
 
 CHILDREN = 100000
@@ -32,7 +33,7 @@ def fill(servers):
             }
             for i in range(start, start + 1000)
         ]
-        status, answer = cluster_ask(
+        status, answer = request_json(
             address, "POST", "/v1/apply", {"children": children}, timeout=60
         )
         if status != 200:
@@ -65,7 +66,7 @@ def restore(bench, file):
     try:
         wait_until(
             "it serves",
-            lambda: cluster_ask(address, "GET", "/v1/children?consistent&limit=1")[0] == 200,
+            lambda: request_json(address, "GET", "/v1/children?consistent&limit=1")[0] == 200,
             60,
             0.01,
         )
@@ -79,7 +80,7 @@ def restore(bench, file):
 def snapshot_figures(bench):
     """100,000 children, 1,000 writes a second: without a snapshot, and while one after the other is
     saved."""
-    servers = Servers(bench)
+    servers = Brood(bench)
     file = os.path.join(bench.directory(), "kept")
     try:
         servers.start()
@@ -118,17 +119,17 @@ def snapshot_figures(bench):
             for _ in range(5)
         ]
         note(f"p99 without: {quiet}, beside snapshots: {beside}; {len(saves)} were saved")
-        say("snapshot_size_100000", os.path.getsize(file) / 1048576, "MiB")
-        say("put_p99_without_snapshot", median(quiet), "ms")
-        say("put_p99_beside_snapshots", median(beside), "ms")
-        say("snapshot_save", median(saves), "ms")
-        say("snapshot_copied_and_stored", median(copies), "ms")
-        say(
+        report("snapshot_size_100000", os.path.getsize(file) / 1048576, "MiB")
+        report("put_p99_without_snapshot", median(quiet), "ms")
+        report("put_p99_beside_snapshots", median(beside), "ms")
+        report("snapshot_save", median(saves), "ms")
+        report("snapshot_copied_and_stored", median(copies), "ms")
+        report(
             "snapshot_copied", median([timed(["cp", file, f"{file}.copy"]) for _ in range(5)]), "ms"
         )
     finally:
         servers.stop()
-    say(
+    report(
         "snapshot_restored_and_serving",
         median([restore(bench, file) for _ in range(bench.options.repeats)]),
         "ms",

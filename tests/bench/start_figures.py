@@ -4,7 +4,7 @@ import os
 import re
 import time
 
-from bench import cpu_ns, group, memory_kib, note, say
+from bench import cpu_ns, group, memory_kib, report
 from harness import expect, wait_until
 from spawns import own_cgroup, spawns
 
@@ -44,9 +44,9 @@ def start_all(cluster, label):
         "all run", lambda: all_run.search(cluster.get("/metrics", server=leader).text), 60, 0.025
     )
     took = time.monotonic() - began
-    say(f"start_rate_{label}", COUNT / took, "1/s")
+    report(f"start_rate_{label}", COUNT / took, "1/s")
     for kind in pids:
-        say(
+        report(
             f"start_{kind}_processor_{label}",
             (sum(map(cpu_ns, pids[kind])) - before[kind]) / COUNT / 1000,
             "us",
@@ -54,11 +54,11 @@ def start_all(cluster, label):
     return applied, took
 
 
-def say_memory(cluster, children):
+def report_memory(cluster, children):
     """Returns the warden's private memory."""
     warden = memory_kib(cluster.pid("warden-n1"))
     for kind, size in zip(("rss", "pss", "private"), warden):
-        say(f"warden_{kind}_{children}_children", size, "KiB")
+        report(f"warden_{kind}_{children}_children", size, "KiB")
     return warden[2]
 
 
@@ -68,21 +68,21 @@ def start_figures(bench):
     cluster = bench.cluster(servers=3, agents=3)
     try:
         applied, took = start_all(cluster, "3_agents")
-        say("apply_1000_acknowledged", applied * 1000, "ms")
-        say("apply_1000_all_running", took * 1000, "ms")
+        report("apply_1000_acknowledged", applied * 1000, "ms")
+        report("apply_1000_all_running", took * 1000, "ms")
     finally:
         cluster.stop()
     cluster = bench.cluster(servers=1, agents=1)
     try:
-        empty = say_memory(cluster, 0)
+        empty = report_memory(cluster, 0)
         start_all(cluster, "1_agent")
-        say("warden_bytes_a_child", (say_memory(cluster, COUNT) - empty) * 1024 / COUNT, "B")
+        report("warden_bytes_a_child", (report_memory(cluster, COUNT) - empty) * 1024 / COUNT, "B")
     finally:
         cluster.stop()
     if not own_cgroup():
-        note("no cgroups can be made here: starts are not compared with their bound")
-    elif not bench.former:
-        say(
+        bench.skip("a bare spawn needs a writable cgroup")
+    elif not bench.is_other:
+        report(
             "start_rate_bare",
             max(bare_rate(bench, parents) for parents in {1, os.cpu_count()}),
             "1/s",

@@ -6,7 +6,7 @@ import socket
 import subprocess
 import time
 
-from bench import HERE, apply_nowhere, cpu_ns, group, median, say
+from bench import HERE, apply_nowhere, cpu_ns, group, median, report
 from closed import ClosedCluster
 from fleet import Fleet
 from harness import expect, free_port, wait_until
@@ -24,7 +24,7 @@ def steady_load(name, bench, cluster, connections, path, *options):
     their handshakes."""
     leader = cluster.wait_leader()
 
-    def look():
+    def sample():
         counts = re.findall(
             r'^brood_http_requests_total{.*/v1/.*"2..".*} (\d+)$',
             cluster.get("/metrics", server=leader).text,
@@ -32,21 +32,21 @@ def steady_load(name, bench, cluster, connections, path, *options):
         )
         return sum(map(int, counts)), time.monotonic(), spent_ms(cluster)
 
-    warm = look()[0] + 20 * connections
+    warm = sample()[0] + 20 * connections
     with subprocess.Popen(
         ["wrk", "-t1", f"-c{connections}", "-d1h", *options, cluster.url(leader) + path],
         stdout=subprocess.DEVNULL,
         env=dict(os.environ, KEYS="1000"),
     ) as wrk:
         try:
-            wait_until("all connections are in use", lambda: look()[0] > warm, 60, 0.2)
-            before = look()
+            wait_until("all connections are in use", lambda: sample()[0] > warm, 60, 0.2)
+            before = sample()
             time.sleep(bench.seconds)
-            answers, seconds, work_ms = (now - then for now, then in zip(look(), before))
+            answers, seconds, work_ms = (now - then for now, then in zip(sample(), before))
         finally:
             wrk.kill()
-    say(name, answers / seconds, "1/s")
-    say(f"{name}_work", 1000 * work_ms / max(1, answers), "us")
+    report(name, answers / seconds, "1/s")
+    report(f"{name}_work", 1000 * work_ms / max(1, answers), "us")
 
 
 def handshakes(cluster):
@@ -66,8 +66,8 @@ def handshakes(cluster):
                         stream.session_reused == (session is not None), "a session was not resumed"
                     )
                     session = stream.session if kind == "resumed" else None
-        say(f"tls_first_answer_{kind}_p50", median(took), "ms")
-        say(f"tls_first_answer_{kind}_work", (spent_ms(cluster) - before) / len(took), "ms")
+        report(f"tls_first_answer_{kind}_p50", median(took), "ms")
+        report(f"tls_first_answer_{kind}_work", (spent_ms(cluster) - before) / len(took), "ms")
 
 
 def agents_at_rest(kind, cluster):
@@ -91,7 +91,7 @@ def agents_at_rest(kind, cluster):
         time.sleep(5)  # for the last handshakes
         before = spent_ms(cluster)
         time.sleep(10)  # two long polls of each agent
-        say(f"{kind}_fleet_at_rest", (spent_ms(cluster) - before) / 10, "ms/s")
+        report(f"{kind}_fleet_at_rest", (spent_ms(cluster) - before) / 10, "ms/s")
         expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
     finally:
         fleet.end()

@@ -1,5 +1,5 @@
-"""The tables that end a run: this build beside the former one, and beside its targets.
-`now` and `former` map a figure's name to its Figure."""
+"""The tables that end a run: this build beside another one, and beside its targets.
+`this` and `other` map a figure's name to its Figure."""
 
 import dataclasses
 import statistics
@@ -30,70 +30,73 @@ def short(value):
     return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
 
 
-def compare(now, former):
+def compare(this, other):
     """Better or worse only if each run of one build beats each run of the other. Of two equal
     builds, one is still called worse in 1 of 20 figures with three runs, and in 1 of 252 with five;
     with one run it would be every other figure.
 
-    >>> [compare(Figure(unit, [1, 2, 2]), Figure(unit, other))
-    ...  for unit, other in (("ms", [3, 4, 4]), ("1/s", [3, 4, 4]), ("ms", [2, 4, 4]), ("ms", [3, 4]))]
+    >>> cases = ("ms", [3, 4, 4]), ("1/s", [3, 4, 4]), ("ms", [2, 4, 4]), ("ms", [3, 4])
+    >>> [compare(Figure(unit, [1, 2, 2]), Figure(unit, other)) for unit, other in cases]
     ['better', 'WORSE', 'alike', 'too few runs']
     """
-    if min(len(now.values), len(former.values)) < RUNS_MIN:
+    if min(len(this.values), len(other.values)) < RUNS_MIN:
         return "too few runs"
-    above, below = min(now.values) > max(former.values), max(now.values) < min(former.values)
+    above, below = min(this.values) > max(other.values), max(this.values) < min(other.values)
     if not above and not below:
         return "alike"
-    return "better" if above == (now.unit in MORE_IS_BETTER) else "WORSE"
+    return "better" if above == (this.unit in MORE_IS_BETTER) else "WORSE"
 
 
-def beside_former(now, former):
+def beside_other(this, other):
     """The rows of a table, with its head first and a verdict last in each."""
-    return [["figure", "unit", "now", "former", "ratio", ""]] + [
+    return [["figure", "unit", "this", "other", "ratio", ""]] + [
         [
             name,
             figure.unit,
             str(figure),
-            str(former[name]),
-            f"{figure.median() / former[name].median():.2f}" if former[name].median() else "",
-            compare(figure, former[name]),
+            str(other[name]),
+            f"{figure.median() / other[name].median():.2f}" if other[name].median() else "",
+            compare(figure, other[name]),
         ]
-        for name, figure in now.items()
-        if name in former and figure.unit not in NOT_COMPARED
+        for name, figure in this.items()
+        if name in other and figure.unit not in NOT_COMPARED
     ]
 
 
-def beside_targets(now, former, targets):
-    """The same for those of `targets` (lines of that file) whose figure was measured.
+def parse_targets(lines):
+    """Maps each group of the file `targets` to its lines, split into words."""
+    targets = {}
+    for words in filter(None, (line.partition("#")[0].split() for line in lines)):
+        if words[0].startswith("["):
+            group = targets.setdefault(words[0].strip("[]"), [])
+        else:
+            group.append(words)
+    return targets
 
-    >>> now, former = {"a": Figure("ms", [1, 2, 9]), "b": Figure("ms", [1])}, {"a": Figure("ms", [5])}
-    >>> [row[-1] for row in beside_targets(now, former, ["a <= 2", "a <= 1.5 b", "a <= 0.5 former", "b >= 1 former", "c <= 1"])[1:]]
-    ['ok', 'MISSED', 'ok', 'not measured']
+
+def beside_targets(this, targets, skipped):
+    """The same for the targets of the groups that have run. These are the keys of `skipped`, whose
+    values are the reasons why a group could not measure everything. Without such a reason, a
+    missing figure is a failure.
+
+    >>> this = {"a": Figure("ms", [1, 2, 9]), "b": Figure("ms", [1])}
+    >>> targets = parse_targets(["[g]", "a <= 2", "a <= 1.5 b", "a >= 1 peer", "[h]", "c <= 1"])
+    >>> [row[-1] for row in beside_targets(this, targets, {"g": {"no peer"}})[1:]]
+    ['ok', 'MISSED', 'not measured']
+    >>> [row[-1] for row in beside_targets(this, targets, {"g": set(), "h": set()})[1:]]
+    ['ok', 'MISSED', 'NO FIGURE', 'NO FIGURE']
     """
-    rows = [["figure", "unit", "now", "former", "target", "bound", "ratio", ""]]
-    for name, relation, limit, *of in map(str.split, targets):
-        if name not in now:
-            continue
-        row = [
-            name,
-            now[name].unit,
-            str(now[name]),
-            str(former.get(name, "")),
-            " × ".join([f"{relation} {limit}", *of]),
-        ]
-        bound = (
-            Figure("", [1]) if not of else former.get(name) if of == ["former"] else now.get(of[0])
-        )
-        if bound is None or bound.median() == 0:
-            rows.append([*row, "", "", "not measured"])
-            continue
-        ratio = now[name].median() / bound.median()
-        reached = {"<=": ratio <= float(limit), ">=": ratio >= float(limit)}[relation]
-        rows.append(
-            [
-                *row,
-                *((short(bound.median()), f"{ratio:.2f}") if of else ("", "")),
-                "ok" if reached else "MISSED",
-            ]
-        )
+    rows = [["figure", "unit", "measured", "target", "bound", "ratio", ""]]
+    for group, reasons in skipped.items():
+        for name, relation, limit, *of in targets.get(group, []):
+            figure, bound = this.get(name), this.get(of[0]) if of else Figure("", [1])
+            row = [name, *((figure.unit, str(figure)) if figure else ("", ""))]
+            row.append(" × ".join([f"{relation} {limit}", *of]))
+            if figure is None or bound is None or bound.median() == 0:
+                rows.append([*row, "", "", "not measured" if reasons else "NO FIGURE"])
+                continue
+            ratio = figure.median() / bound.median()
+            reached = {"<=": ratio <= float(limit), ">=": ratio >= float(limit)}[relation]
+            row += (short(bound.median()), f"{ratio:.2f}") if of else ("", "")
+            rows.append([*row, "ok" if reached else "MISSED"])
     return rows

@@ -31,7 +31,7 @@ class Cluster:
     in `new_server` and `new_agent`.
     """
 
-    def __init__(self, tools, directory, port, servers=3, agents=0):
+    def __init__(self, tools, directory, port, servers=3, agents=0, server_flags=()):
         self.build, self.slow = tools.build, tools.slow
         self.brood = os.path.join(self.build, "brood")
         self.witness = os.path.join(self.build, "tests/system/e2e/witness")
@@ -39,6 +39,7 @@ class Cluster:
         self.data = os.path.join(directory, "data")
         self.witness_dir = os.path.join(directory, "witness")
         self.server_count, self.agent_count = servers, agents
+        self.server_flags = list(server_flags)
         self.programs = {}  # by name, in the order of starting
         self.may_overlap = set()  # names whose partition policy allows two processes at once
         self.environment = {}  # added for the command line
@@ -61,7 +62,9 @@ class Cluster:
     # ------------------------------------------------------------ starting and stopping
 
     def new_server(self, number):
-        return Server(self, number, self.address(number), self.addresses())
+        server = Server(self, number, self.address(number), self.addresses())
+        server.flags = list(self.server_flags)
+        return server
 
     def new_agent(self, node):
         return Agent(

@@ -3,6 +3,7 @@
 import os
 import re
 
+from cluster import Cluster
 from harness import ROOT, call, expect
 
 PAGE = ROOT / "docs/certificates.md"
@@ -86,3 +87,18 @@ class Credentials:
                 else []
             )
         )
+
+
+class Servers(Cluster):
+    """A cluster whose servers authenticate each other: with the shared secret, with TLS, or both.
+    The API is open. `spares`: for how many servers that join later credentials are made."""
+
+    def __init__(self, tools, directory, port, secret=True, tls=False, spares=0, **options):
+        super().__init__(tools, directory, port, **options)
+        self.secret, self.tls = secret, tls
+        self.credentials = Credentials(directory, range(1, self.server_count + spares + 1))
+
+    def new_server(self, number):
+        server = super().new_server(number)
+        server.flags += self.credentials.flags(number, self.secret, self.tls)
+        return server

@@ -26,10 +26,8 @@ class Agent:
     def __init__(self, fleet, number):
         self.fleet, self.name, self.path = fleet, f"f{number}", f"/v1/agents/f{number}"
         self.client = fleet.client(fleet.context_of(self.name))
-        self.renewer = self.client if fleet.early_build else fleet.client(self.client.context)
-        self.renews_at = self.polls_at = self.reports_at = fleet.server_of(
-            0 if fleet.early_build else number
-        )
+        self.renewer = fleet.client(self.client.context)
+        self.renews_at = self.polls_at = self.reports_at = fleet.server_of(number)
         self.session = self.min_index = self.sequence = 0
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
         self.running, self.unreported, self.loop = {}, [], fleet.loop
@@ -52,7 +50,7 @@ class Agent:
                 "instance": self.name,
                 "machine": self.name,
                 "uptime_ms": 10**9,
-                **({} if self.fleet.early_build else {"spec_level": 1}),
+                "spec_level": 1,
                 "children": [
                     {"name": name, "epoch": epoch} for name, epoch in self.running.items()
                 ],
@@ -108,7 +106,7 @@ class Agent:
             self.granted = sent
             self.reports_at = server
             self.renews_at = json.loads(body).get("leader") or server
-            sooner = 0 if self.fleet.early_build else (sent - self.phase * period) % period
+            sooner = (sent - self.phase * period) % period
             await self.loop.sleep(sent + period - sooner - monotonic())
 
     async def poll(self, own_session):
@@ -123,7 +121,7 @@ class Agent:
                 self.polls_at, "GET", path, "", self.lease * 0.7
             )
             shown, session = map(int, HEAD.match(body).groups()) if status == 200 else (0, 0)
-            if requested <= shown < self.min_index and not self.fleet.early_build:
+            if requested <= shown < self.min_index:
                 continue
             # A response older than the last report is ignored.
             if session != own_session or index != shown < self.min_index:
@@ -173,9 +171,6 @@ class Fleet:
             resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2
         )
         self.context_of = context_of  # a node's SSLContext, for a closed cluster
-        # The agents of a build from before spec levels all stay with the first server of their
-        # list. Mostly that is a follower.
-        self.early_build = "spec_level" not in cluster.get("/openapi.json").text
         self.leader = cluster.address(cluster.leader())
         self.addresses = sorted(cluster.addresses(), key=lambda address: address == self.leader)
         self.ran_out, self.longest_s, self.reported = set(), 0.0, 0

@@ -48,6 +48,25 @@ def wait_until(what, condition, seconds=10.0, every=0.02):
         time.sleep(every)
 
 
+def assert_stays(what, condition, seconds, equal_to=True, every=0.1):
+    """Fails as soon as `condition()` differs from `equal_to`; it is called throughout `seconds`.
+    A network error or a Failure means that nothing could be observed, for example during an
+    election. That is ignored, except in the last call, which begins after the time is up."""
+    began = time.monotonic()
+    while True:
+        elapsed = time.monotonic() - began
+        try:
+            found = condition()
+        except (OSError, http.client.HTTPException, Failure):
+            if elapsed >= seconds:
+                raise
+        else:
+            expect_equal(found, equal_to, f"{what}, after {elapsed:.1f} of {seconds:.1f} s")
+            if elapsed >= seconds:
+                return
+        time.sleep(every)
+
+
 # Below the ephemeral ports, which a client's connection could occupy.
 FIRST_PORT = 26000
 LAST_PORT = 31000

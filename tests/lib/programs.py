@@ -14,6 +14,7 @@ import subprocess
 from harness import Failure, expect
 
 UNREACHABLE = (OSError, http.client.HTTPException)
+NOWHERE = {"placement": {"require": ["planet == mars"]}}  # makes a spec that fits no node
 CLOSED = {}  # a server's address: its ClosedCluster
 
 
@@ -232,11 +233,7 @@ class Server(Program):
 
     def put(self, name, timeout=3):
         """Writes a child that fits no node. Returns whether the write was acknowledged."""
-        spec = {
-            "name": name,
-            "command": ["/bin/true"],
-            "placement": {"require": ["planet == mars"]},
-        }
+        spec = {"name": name, "command": ["/bin/true"], **NOWHERE}
         return self.api("PUT", f"/v1/children/{name}", spec, timeout)[0] in (200, 201)
 
     def metrics(self, *names):

@@ -1,67 +1,58 @@
-"""Writes that go on while something breaks, and what of them was acknowledged."""
+"""Load generators: writes that go on while something breaks, and which were acknowledged."""
 
 import atexit
-import http.client
 import os
 import subprocess
 import threading
 import time
 
 from harness import expect, expect_equal
-
-# A spec that no node fits: writes without processes.
-NOWHERE = {"placement": {"require": ["planet == mars"]}}
+from programs import NOWHERE, UNREACHABLE, Server, fetch
 
 
 class Writer(threading.Thread):
-    """Creates children with unique names at a fixed rate, and repeats a write whose outcome is
-    unknown."""
+    """Creates children with unique names, `rate` a second or, with None, as fast as it can. A write
+    whose outcome is unknown is repeated at the next server.
 
-    def __init__(self, cluster, prefix, rate, servers=(1, 2, 3)):
+    servers: numbers of the cluster's servers, or Server objects. The list may grow meanwhile.
+    may_be_refused: a refused write is repeated too, and does not fail `finish`."""
+
+    def __init__(self, cluster, prefix, rate, servers=(1, 2, 3), timeout=1, may_be_refused=False):
         super().__init__(daemon=True)
-        self.cluster = cluster
-        self.prefix = prefix
-        self.pause = 1.0 / rate
-        self.servers = list(servers)
+        self.cluster, self.prefix, self.servers = cluster, prefix, servers
+        self.period, self.timeout = 1 / rate if rate else 0, timeout
+        self.may_be_refused, self.refused = may_be_refused, None
         self.acknowledged = []  # (name, when)
         self.ending = threading.Event()
-        self.refused = None
         self.start()
 
+    def put(self, server, name, number):
+        """Returns whether the write was acknowledged."""
+        address = server.http if isinstance(server, Server) else self.cluster.address(server)
+        spec = {"name": name, "command": ["/bin/true"], "env": {"NUMBER": str(number)}, **NOWHERE}
+        try:
+            response = fetch(address, "PUT", f"/v1/children/{name}", spec, self.timeout)
+        except UNREACHABLE:
+            return False
+        if response.status not in (200, 201, 503, 504) and not self.may_be_refused:
+            self.refused = f"{name}: {response}"
+        return response.status in (200, 201)
+
     def run(self):
-        number, server = 0, 0
-        begun = time.monotonic()
-        while not self.ending.is_set():
+        number, failures, began = 0, 0, time.monotonic()
+        while not self.ending.is_set() and not self.refused:
             name = f"{self.prefix}-{number}"
-            spec = {
-                "name": name,
-                "command": ["/bin/true"],
-                "env": {"NUMBER": str(number)},
-                **NOWHERE,
-            }
-            while not self.ending.is_set():
-                try:
-                    response = self.cluster.request(
-                        "PUT",
-                        f"/v1/children/{name}",
-                        spec,
-                        server=self.servers[server % len(self.servers)],
-                        timeout=1.0,
-                    )
-                    if response.status in (200, 201):
-                        self.acknowledged.append((name, time.monotonic()))
-                        break
-                    if response.status not in (503, 504):
-                        self.refused = f"{name}: {response}"
-                        return
-                except (OSError, http.client.HTTPException):
-                    pass
-                server += 1
+            if self.put(self.servers[failures % len(self.servers)], name, number):
+                self.acknowledged.append((name, time.monotonic()))
+                number += 1
+                time.sleep(max(0, began + number * self.period - time.monotonic()))
+            else:
+                failures += 1
                 time.sleep(0.01)
-            number += 1
-            late = begun + number * self.pause - time.monotonic()
-            if late > 0:
-                time.sleep(late)
+
+    def names(self):
+        """Of the acknowledged writes."""
+        return {name for name, _ in self.acknowledged}
 
     def finish(self):
         self.ending.set()
@@ -71,7 +62,7 @@ class Writer(threading.Thread):
 
     def longest_pause(self):
         times = [when for _, when in self.acknowledged]
-        return max(after - before for before, after in zip(times, times[1:]))
+        return max((after - before for before, after in zip(times, times[1:])), default=0)
 
     def check(self):
         """Each acknowledged name is there as it was written, and was made once."""

@@ -3,13 +3,13 @@ a user id of its own, so that a routing rule can tell which of them sends a pack
 
 import os
 
-from cluster import Cluster
-from credentials import Credentials
+from credentials import Servers
 from harness import Failure, call, isolate
 
 SERVERS = (1, 2, 3)
 TCP = "6"  # ip knows the name only from /etc/protocols, which a minimal Debian 12 lacks
 FIRST_USER = 61000  # of server 0
+FLAGS = "--lease-ms 3000 --election-ms 300 --heartbeat-ms 30 --snapshot-threshold 500".split()
 
 
 def prepare_rules():
@@ -23,29 +23,17 @@ def prepare_rules():
     return True
 
 
-class Servers(Cluster):
+class PartitionableServers(Servers):
     def __init__(self, tools, directory, port):
-        super().__init__(tools, directory, port, len(SERVERS), agents=2)
+        super().__init__(tools, directory, port, servers=len(SERVERS), agents=2, server_flags=FLAGS)
         self.can_cut = isolate() and os.geteuid() == 0 and prepare_rules()
         self.cuts = set()
-        self.credentials = Credentials(directory, SERVERS)
         self.install(self.build)  # the servers' users may have no access to the build directory
         for path in (directory, self.data, os.path.dirname(self.brood)):
             os.chmod(path, 0o711)
 
     def new_server(self, number):
         server = super().new_server(number)
-        server.flags = [
-            *self.credentials.flags(number, tls=False),
-            "--lease-ms",
-            "3000",
-            "--election-ms",
-            "300",
-            "--heartbeat-ms",
-            "30",
-            "--snapshot-threshold",
-            "500",
-        ]
         if self.can_cut:
             user = FIRST_USER + number
             server.options.update(user=user, group=user, extra_groups=[])

@@ -19,7 +19,7 @@ class Ended(Exception):
     """A server ended without a reason. Not a Failure, which `wait_until` would swallow."""
 
 
-class TendedServer(Server):
+class RestartingServer(Server):
     def __init__(self, cluster, number):
         super().__init__(cluster, number, cluster.address(number), cluster.addresses())
         self.flags = [
@@ -82,10 +82,10 @@ class TendedServer(Server):
             return file.read().rpartition(")")[2].split()[0] == "T"
 
 
-class Servers(Cluster):
+class RestartingServers(Cluster):
     def __init__(self, tools, directory):
         super().__init__(tools, directory, tools.port)
-        self.all = [TendedServer(self, number) for number in self.numbers()]
+        self.all = [RestartingServer(self, number) for number in self.numbers()]
         self.compared = 0
 
     def __iter__(self):
@@ -132,7 +132,7 @@ class Servers(Cluster):
         # 30 s.
         return wait_until("all servers have applied the same index", rests, 100 * self.slow, 0.02)
 
-    def tell(self):
+    def describe(self):
         """Each server's position, for the report of a failure."""
         lines = []
         for server in self.all:

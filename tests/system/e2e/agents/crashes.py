@@ -8,7 +8,7 @@ import socket
 import subprocess
 import time
 
-from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 
 
 def witnesses(cluster, count, *options, **fields):
@@ -52,7 +52,12 @@ def killing_an_agent_changes_no_child(cluster):
                 lambda n=node, d=dead: cluster.pid(f"agent-{n}") not in (None, d),
                 10 * cluster.slow,
             )
-    time.sleep(cluster.lease_ms / 1000 + 1)
+    assert_stays(
+        "children that have ended",
+        lambda: [name for name, pid in before.items() if not process_alive(pid)],
+        cluster.lease_ms / 1000 + 1,
+        equal_to=[],
+    )
     after = by_name(cluster.wait_all_running(12), "pid")
     for name, pid in before.items():
         expect_equal(after[name], pid, f"the pid of {name}")
@@ -173,8 +178,11 @@ def a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
     wait_until(
         "the node is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.1
     )
-    time.sleep(1)
-    expect(all(child["node"] == "n2" for child in cluster.children()), "old ones were adopted")
+    assert_stays(
+        "no old process is adopted",
+        lambda: all(child["node"] == "n2" for child in cluster.children()),
+        1,
+    )
 
 
 @scenario(servers=1, agents=1, restart=False, seconds=60)
@@ -277,8 +285,7 @@ def a_held_child_keeps_running_when_its_node_is_silent(cluster):
     held = cluster.child("held")
     agent = cluster.kill(f"agent-{held['node']}", signal.SIGSTOP)
     try:
-        time.sleep(6)
-        expect(process_alive(held["pid"]), "a held child was ended")
+        assert_stays("the held child runs", lambda: process_alive(held["pid"]), 6)
         child = cluster.child("held")
         expect_equal(
             (child["node"], child["epoch"], child["state"]),
@@ -455,9 +462,12 @@ def an_end_that_cannot_be_written_down_is_not_told(cluster):
     pid = cluster.child("w")["pid"]
     cluster.api("POST", "/v1/children/w/stop")
     wait_until("its process is gone", lambda: not process_alive(pid), 10 * cluster.slow, 0.05)
-    time.sleep(1)  # long enough to be told what should not be
-    expect_equal(
-        cluster.child("w")["state"], "stopping", "what is known of an end that is on no disk"
+    cluster.wait_state("w", "stopping")
+    assert_stays(
+        "the state while its end is on no disk",
+        lambda: cluster.child("w")["state"],
+        1,
+        equal_to="stopping",
     )
     os.kill(agent, signal.SIGKILL)
     wait_until(
@@ -468,9 +478,8 @@ def an_end_that_cannot_be_written_down_is_not_told(cluster):
     )
     cluster.wait_state("w", "stopped")  # what its successor writes down is told
     starts = len(cluster.starts("w"))
-    time.sleep(1.5)  # long enough for a start that should not be
-    expect_equal(
-        len(cluster.starts("w")), starts, "starts of a child, since it was told that it is stopped"
+    assert_stays(
+        "starts of a stopped child", lambda: len(cluster.starts("w")), 1.5, equal_to=starts
     )
     cluster.api("POST", "/v1/children/w/start?wait=running&timeout_ms=10000")
 
@@ -489,8 +498,7 @@ def a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
             return file.read().strip() == "brood-warden"
 
     wait_until("the agent is a warden", is_warden, 10 * cluster.slow, 0.05)
-    time.sleep(1)  # long enough to give up
-    expect(process_alive(agent), "the new warden has ended on a full disk")
+    assert_stays("the new warden runs on a full disk", lambda: process_alive(agent), 1)
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (hard, hard))
     with open(f"/proc/{agent}/task/{agent}/children", encoding="ascii") as file:
         for pid in file.read().split():

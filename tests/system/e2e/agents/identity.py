@@ -5,7 +5,7 @@ import shutil
 import signal
 import time
 
-from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 from programs import Agent
 
 
@@ -37,11 +37,11 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
             lambda: len(cluster.nodes()) == 2,
             10 * cluster.slow,
         )
-        time.sleep(cluster.lease_ms / 1000 + 1)
-        expect_equal(
-            (cluster.node("n1")["id"], cluster.node("n1")["session"]),
-            (node["id"], node["session"]),
+        assert_stays(
             "the first node",
+            lambda: [cluster.node("n1")[field] for field in ("id", "session")],
+            cluster.lease_ms / 1000 + 1,
+            equal_to=[node["id"], node["session"]],
         )
         expect(cluster.node("n9")["id"] != node["id"], "two nodes have one id")
         for name, pid in before.items():
@@ -104,9 +104,12 @@ def when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(clust
             "brood_moves_held 1" in cluster.get("/metrics").text,
             "the metrics do not say that moves are held",
         )
-        time.sleep(3)
-        for name, place in places.items():
-            expect_equal(cluster.child(name)["node"], place, f"the node of {name}")
+        assert_stays(
+            "the children's nodes",
+            lambda: {name: cluster.child(name)["node"] for name in places},
+            3,
+            equal_to=places,
+        )
     finally:
         for node in halted:
             cluster.kill(f"agent-{node}", signal.SIGCONT)

@@ -6,9 +6,10 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from cluster import Cluster
+from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 from programs import connect
-from servers.failover import SlowTimers
+from servers.failover import SLOW_TIMERS
 
 
 def event_types(cluster, topic, server=1):
@@ -102,8 +103,7 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
         "where to, and whom",
     )
     expect_equal(len(plan["moves"]), 4, "moves")
-    time.sleep(0.5)
-    expect_equal(by_node(cluster)["n3"], 0, "children on n3 after a dry run")
+    assert_stays("children on n3 after a dry run", lambda: by_node(cluster)["n3"], 0.5, equal_to=0)
     began = time.monotonic()
     expect_equal(
         cluster.api("POST", "/v1/rebalance", status=202, server=3)["moves"],
@@ -139,7 +139,7 @@ def a_rebalance_moves_what_it_said_and_nothing_else(cluster):
 
 
 # With these timers the leader stays although its followers are frozen for a moment.
-@scenario(kind=SlowTimers, agents=2, seconds=90)
+@scenario(kind=Cluster, server_flags=SLOW_TIMERS, agents=2, seconds=90)
 def a_rebalance_names_its_moves_although_they_begin_before_it_answers(cluster):
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
     cluster.apply([cluster.witness_spec("w", count=2)])

@@ -11,7 +11,7 @@ import struct
 import subprocess
 import time
 
-from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 
 STILL_SECONDS = int(os.environ.get("BROOD_STILL_SECONDS", 10))  # how long a stall lasts, at least
 
@@ -55,10 +55,12 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         expect(
             cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
         )
-        # The lease would have ended long since.
-        while time.monotonic() < began + max(STILL_SECONDS, 4 * cluster.lease_ms / 1000):
-            expect(process_alive(child["pid"]), "the child was ended, for its agent hangs")
-            time.sleep(0.1)
+        end = began + max(STILL_SECONDS, 4 * cluster.lease_ms / 1000)  # long after the lease
+        assert_stays(
+            "the child of the hanging agent runs",
+            lambda: process_alive(child["pid"]),
+            end - time.monotonic(),
+        )
         expect_equal(cluster.node(name)["state"], "ready", "the node's state")
         expect("brood_nodes_set_aside 1\n" in cluster.get("/metrics").text, "no metric says so")
     wait_until(
@@ -263,8 +265,12 @@ def a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(clus
                 90 * cluster.slow,
                 0.2,
             )
-            time.sleep(max(0, end - time.monotonic()))
-            expect_equal(cluster.node("n1")["state"], "ready", "the node's state")
+            assert_stays(
+                "the node's state",
+                lambda: cluster.node("n1")["state"],
+                end - time.monotonic(),
+                equal_to="ready",
+            )
     expect(all(process_alive(pid) for pid in pids), "a child was ended")
     expect_equal(cluster.pid("agent-n1"), agent, "the agent's process")
     grown_mib = peak_memory_mib(agent) - before_mib
@@ -338,7 +344,12 @@ def a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(clust
             15 * cluster.slow,
         )
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
-        time.sleep(max(0, end - time.monotonic()))
+        assert_stays(
+            "children that run although their program cannot be opened",
+            lambda: [name for name in ("late", "checked") if cluster.child(name)["ready"]],
+            end - time.monotonic(),
+            equal_to=[],
+        )
         expect_equal(
             [cluster.child(name)["state"] for name in ("late", "checked")],
             ["starting"] * 2,

@@ -7,7 +7,7 @@ import re
 import threading
 import time
 
-from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 
 SLEEP = ["/bin/sleep", "100000"]
 
@@ -252,8 +252,7 @@ def conditions_lists_and_dry_runs(cluster):
     ):
         answer = cluster.request(method, path, body)
         expect(200 <= answer.status < 300, f"{method} {path}: {answer}")
-    time.sleep(0.5)
-    expect_equal(cluster.children(), before, "children after dry runs")
+    assert_stays("children after dry runs", cluster.children, 0.5, equal_to=before)
     expect("\n" in cluster.get("/v1/children/c?pretty").text.strip(), "?pretty")
 
     key = {"Idempotency-Key": "order-1"}

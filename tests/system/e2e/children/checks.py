@@ -9,6 +9,7 @@ import time
 
 from harness import (
     Failure,
+    assert_stays,
     expect,
     expect_equal,
     free_port,
@@ -161,14 +162,12 @@ def what_a_daemon_says_while_there_is_no_agent_is_heard_by_the_next_one(cluster)
     expect_equal(
         (after["pid"], after["ready"]), (late["pid"], True), "the one that became ready in between"
     )
-    for _ in range(10):
-        shown = cluster.child("early")
-        expect_equal(
-            (shown["pid"], shown["ready"], shown["state"]),
-            (early["pid"], True, "running"),
-            "the one that was ready",
-        )
-        time.sleep(0.1)
+    assert_stays(
+        "the one that was ready",
+        lambda: [cluster.child("early")[field] for field in ("pid", "ready", "state")],
+        1,
+        equal_to=[early["pid"], True, "running"],
+    )
     tell(cluster, "early", "mute")
     another_pid(cluster, early, 40)
     expect(
@@ -224,14 +223,13 @@ def http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(cluster)
         )
         for name in ("page", "port")
     }
-    time.sleep(1)
+
+    def states():
+        return [cluster.child(name)["state"] for name in ("page", "port")]
+
+    assert_stays("before they listen", states, 1, equal_to=["starting"] * 2)
     tell(cluster, "page", "ready")
-    time.sleep(0.5)
-    expect_equal(
-        [cluster.child(name)["state"] for name in ("page", "port")],
-        ["starting", "starting"],
-        "before",
-    )
+    assert_stays("while the page fails", states, 0.5, equal_to=["starting"] * 2)
     untell(cluster, "page", "fail")
     tell(cluster, "port", "ready")
     for name, pid in before.items():
@@ -289,13 +287,13 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     }
     for spec in specs.values():
         cluster.put(spec)
-    time.sleep(2)
-    before = {name: cluster.child(name) for name in specs}
-    expect_equal(
-        {name: child["incarnation"] for name, child in before.items()},
-        dict.fromkeys(specs, 1),
-        "incarnations of those that are well",
+    assert_stays(
+        "incarnations of the healthy children",
+        lambda: {name: cluster.child(name)["incarnation"] for name in specs},
+        2,
+        equal_to=dict.fromkeys(specs, 1),
     )
+    before = {name: cluster.child(name) for name in specs}
     tell(cluster, "status", "fail")
     tell(cluster, "hanging", "hang")
     tell(cluster, "muted", "mute")
@@ -339,9 +337,11 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     )
     cluster.put({key: value for key, value in specs["command"].items() if key != "health"})
     open(os.path.join(cluster.directory, "ill"), "w", encoding="ascii").close()
-    time.sleep(1.5)
-    expect_equal(
-        cluster.child("command")["pid"], now["pid"], "the pid once it is not checked any more"
+    assert_stays(
+        "the pid once it is not checked any more",
+        lambda: cluster.child("command")["pid"],
+        1.5,
+        equal_to=now["pid"],
     )
 
 
@@ -545,10 +545,11 @@ def one_that_is_no_process_of_the_child_is_not_believed(cluster):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as end:
         for _ in range(40):  # nor does it fill the socket
             end.sendto(b"READY=1\nSTATUS=a lie", b"\0" + path[1:])
-    time.sleep(1)
-    shown = cluster.child("web")
-    expect_equal(
-        (shown["state"], shown["status_text"]), ("starting", "loading"), "after a stranger's word"
+    assert_stays(
+        "after a notification from another process",
+        lambda: [cluster.child("web")[field] for field in ("state", "status_text")],
+        1,
+        equal_to=["starting", "loading"],
     )
     tell(cluster, "web", "ready")
     cluster.wait_state("web", "running", seconds=20)
@@ -645,9 +646,7 @@ def a_hundred_checked_children_write_nothing_while_nothing_changes(cluster):
         lambda: (lambda first: (time.sleep(1), index() == first)[1])(index()),
         30 * cluster.slow,
     )
-    first = index()
-    time.sleep(5)
-    expect_equal(index(), first, "the revision after five seconds of checks")
+    assert_stays("the revision while checks pass", index, 5, equal_to=index())
     expect_equal(
         {child["spec"]["name"]: child["pid"] for child in cluster.children()}, before, "pids"
     )

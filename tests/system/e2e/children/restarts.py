@@ -4,12 +4,12 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 
 
-@scenario(agents=3, timed=True, seconds=90)
+@scenario(agents=3, seconds=90)
 def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
-    """kill -9 of its pid: another pid, incarnation + 1, within 100 ms."""
+    """kill -9 of its pid: another pid, incarnation + 1. tests/bench/targets limits the time."""
     cluster.put(
         cluster.witness_spec(
             "web",
@@ -49,8 +49,6 @@ def a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
         expect(not process_alive(before["pid"]), "the killed process is still there")
     took.sort()
     remark(f"p50 {took[50]:.1f} ms, p99 {took[98]:.1f} ms, max {took[99]:.1f} ms")
-    expect(took[50] <= 100 * cluster.slow, f"the median restart took {took[50]:.0f} ms")
-    expect(took[99] <= 1000 * cluster.slow, f"the slowest restart took {took[99]:.0f} ms")
     wait_until(
         "the last process's own word", lambda: len(cluster.starts("web")) >= 101, 5 * cluster.slow
     )
@@ -159,8 +157,7 @@ def restart_policies_do_what_otp_says(cluster):
             child = cluster.wait_state(name, state)
             expect_equal(child["last_exit"]["code"], code, f"exit code of {name}")
             expect(state != "failed" or child["reason"], f"{name} says no reason")
-            time.sleep(0.5)
-            expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
+            assert_stays(f"starts of {name}", lambda: len(cluster.starts(name)), 0.5, equal_to=1)
     cluster.put(
         cluster.witness_spec(
             "three", "exit-after=100", "code=3", restart="transient", success_exit_codes=[0, 3]

@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, remark, scenario, wait_until
 
 # 60 shows more, and takes as long
 LOOPER_SECONDS = float(os.environ.get("BROOD_LOOPER_SECONDS", "12"))
@@ -214,8 +214,9 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
         f"brood supervisors says:\n{table}",
     )
 
-    time.sleep(1)
-    expect_equal(cluster.child("all-good")["state"], "failed", "it stays so")
+    assert_stays(
+        "the sibling's state", lambda: cluster.child("all-good")["state"], 1, equal_to="failed"
+    )
     # By hand all of it begins anew, with another count.
     cluster.api("POST", "/v1/children/all-good/start?wait=running&timeout_ms=15000")
     expect_equal(

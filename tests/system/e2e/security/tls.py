@@ -25,8 +25,7 @@ from harness import (
     scenario,
     wait_until,
 )
-from programs import Program, Server, connect, send_request
-from writer import NOWHERE
+from programs import NOWHERE, Program, Server, connect, send_request
 
 YEAR_S = 366 * 86400
 LOGS = "/v1/children/nobody/logs"

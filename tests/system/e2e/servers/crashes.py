@@ -10,8 +10,18 @@ import socket
 import threading
 import time
 
-from harness import Failure, expect, expect_equal, processes_of, remark, scenario, wait_until
-from writer import NOWHERE, Writer
+from harness import (
+    Failure,
+    assert_stays,
+    expect,
+    expect_equal,
+    processes_of,
+    remark,
+    scenario,
+    wait_until,
+)
+from programs import NOWHERE
+from writer import Writer
 
 
 def created_events(cluster):
@@ -542,8 +552,9 @@ def names_that_five_clients_start_at_once_are_started_once(cluster):
         {child["spec"]["name"]: [child["pid"]] for child in running},
         "the processes of each name",
     )
-    time.sleep(cluster.lease_ms / 1000 + 1)
-    expect_equal(witnesses(cluster), counted, "the processes, a lease later")
+    assert_stays(
+        "the processes", lambda: witnesses(cluster), cluster.lease_ms / 1000 + 1, equal_to=counted
+    )
     for name in names:
         expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
 

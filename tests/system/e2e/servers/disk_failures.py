@@ -10,7 +10,7 @@ import time
 import urllib.error
 import urllib.request
 
-from harness import expect, expect_equal, isolate_mounts, remark, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, isolate_mounts, remark, scenario, wait_until
 from servers.bootstrap import FirstServers, extra_server
 from servers.membership import (
     Grown,
@@ -148,9 +148,8 @@ def damaged_servers_without_a_quorum_stay_as_they_are(cluster):
                 lambda s=server: ready_text(s)[0] == 503 and "damaged" in ready_text(s)[1],
                 20 * cluster.slow,
             )
-        time.sleep(3)
+        assert_stays("the damaged servers run", lambda: second.alive() and third.alive(), 3)
         for server, files in zip((second, third), before):
-            expect(server.alive(), f"server {server.number} has ended: {server.log_text()[-500:]}")
             expect_equal(listing(server), files, f"files of server {server.number}")
             expect(
                 not glob.glob(os.path.join(server.directory, "damaged-*")), "files were moved aside"
@@ -212,7 +211,7 @@ def a_lost_quorum_is_recovered_from_the_longest_log(cluster):
         expect("stop the server first" in refused.stderr, f"it does not say so: {refused.stderr}")
         for writer in writers.writers:
             writer.finish()
-        acknowledged = {name for writer in writers.writers for name in writer.acknowledged}
+        acknowledged = {name for writer in writers.writers for name in writer.names()}
         for server in grown.servers:
             server.end()
         # Each shows how far its log goes; what was acknowledged is on two of them at least.
@@ -436,15 +435,17 @@ def a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
                     ),
                     30 * cluster.slow,
                 )
-            time.sleep(2)
-            expect(all(server.alive() for server in others), "another server ended")
+            assert_stays(
+                "the other servers run", lambda: all(server.alive() for server in others), 2
+            )
             # Started again while it is full, it touches nothing, and waits for room.
             victim.end()
             victim.start()
-            time.sleep(1)
-            expect(
-                not glob.glob(os.path.join(victim.directory, "damaged-*")),
-                "a full disk was taken for damage",
+            assert_stays(
+                "files that were set aside as damaged on a full disk",
+                lambda: glob.glob(os.path.join(victim.directory, "damaged-*")),
+                1,
+                equal_to=[],
             )
             disk.empty()
 

@@ -13,23 +13,14 @@ from cluster import Cluster
 from harness import expect, expect_equal, free_port, remark, scenario, wait_until
 
 ELECTION_S, HEARTBEAT_S = 3, 1
-
-
-class SlowTimers(Cluster):
-    def new_server(self, number):
-        server = super().new_server(number)
-        server.flags = [
-            "--election-ms",
-            str(ELECTION_S * 1000),
-            "--heartbeat-ms",
-            str(HEARTBEAT_S * 1000),
-        ]
-        return server
+SLOW_TIMERS = ["--election-ms", str(ELECTION_S * 1000), "--heartbeat-ms", str(HEARTBEAT_S * 1000)]
 
 
 @scenario(servers=1, agents=0, seconds=90)
 def commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fires(outer):
-    cluster = SlowTimers(outer, os.path.join(outer.directory, "slow"), free_port())
+    cluster = Cluster(
+        outer, os.path.join(outer.directory, "slow"), free_port(), server_flags=SLOW_TIMERS
+    )
     with contextlib.ExitStack() as stack:
         stack.callback(cluster.stop, signal.SIGKILL)
         cluster.start(60)
@@ -65,7 +56,7 @@ def commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fires(o
     cluster.check_sanitizers()
 
 
-@scenario(kind=SlowTimers, agents=0, seconds=90)
+@scenario(kind=Cluster, server_flags=SLOW_TIMERS, agents=0, seconds=90)
 def consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(cluster):
     leader = cluster.server(cluster.leader())
     followers = [server for server in cluster.running() if server is not leader]

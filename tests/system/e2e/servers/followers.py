@@ -3,8 +3,8 @@
 import re
 
 from harness import expect_equal, scenario, wait_until
+from programs import NOWHERE
 from security.authorization import bearer, new_token
-from writer import NOWHERE
 
 
 def reads_served(cluster, server):

@@ -5,54 +5,29 @@ import json
 import os
 import shutil
 import subprocess
-import threading
 import time
 
 from harness import expect, expect_equal, remark, scenario, wait_until
 from servers.bootstrap import FirstServers, extra_server, wait_one_cluster
+from writer import Writer
 
 REMOVED = 78  # the exit code of a server that is no member any more
 
 
-class Writer(threading.Thread):
-    """Writes names of its own, one after another, to whichever server answers; remembers what was
-    acknowledged."""
-
-    def __init__(self, servers, prefix):
-        super().__init__(daemon=True)
-        self.servers, self.prefix = servers, prefix  # those that join later take part
-        self.acknowledged, self.longest = [], 0.0
-        self.ending = threading.Event()
-        self.start()
-
-    def run(self):
-        number, at, last = 0, 0, time.monotonic()
-        while not self.ending.is_set():
-            name = f"{self.prefix}-{number}"
-            if self.servers[at % len(self.servers)].put(name):
-                self.acknowledged.append(name)
-                now = time.monotonic()
-                self.longest, last = max(self.longest, now - last), now
-                number += 1
-            else:
-                at += 1
-                time.sleep(0.01)
-
-    def finish(self):
-        self.ending.set()
-        self.join(10)
-        expect(self.acknowledged, "no write was acknowledged")
+def unpaced_writer(servers, prefix):
+    """Writes as fast as it can. A server that was removed, or whose disk is full, may refuse."""
+    return Writer(servers[0].cluster, prefix, None, servers, timeout=3, may_be_refused=True)
 
 
 class Writers:
     def __init__(self, servers, count=4):
-        self.writers = [Writer(servers, f"w{number}") for number in range(count)]
+        self.writers = [unpaced_writer(servers, f"w{number}") for number in range(count)]
 
     def finish(self, servers):
         """Each server still has each acknowledged name."""
         for writer in self.writers:
             writer.finish()
-        names = {name for writer in self.writers for name in writer.acknowledged}
+        names = {name for writer in self.writers for name in writer.names()}
         for server in servers:
             wait_until(
                 f"server {server.number} has all {len(names)} writes",
@@ -60,7 +35,8 @@ class Writers:
                 20 * server.cluster.slow,
                 0.2,
             )
-        remark(f"{len(names)} writes, longest gap {max(w.longest for w in self.writers):.2f} s")
+        longest = max(writer.longest_pause() for writer in self.writers)
+        remark(f"{len(names)} writes, longest gap {longest:.2f} s")
 
 
 def names_at(server):

@@ -19,7 +19,7 @@ from harness import (
 )
 from programs import Agent, Server
 from servers.bootstrap import FirstServers, extra_server, wait_one_cluster
-from servers.membership import Writer, names_at, wait_voters
+from servers.membership import names_at, unpaced_writer, wait_voters
 
 LEASE_MS = 20000  # children outlive a loss of a third of this; the era is settled after it
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 24))
@@ -190,7 +190,7 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         expect_equal(server.api("POST", f"/v1/children/{restarted}/restart")[0], 200, "a restart")
         expect_equal(server.api("DELETE", f"/v1/children/{removed}")[0], 202, "a removal")
         moves = keep_moving(server, moved, AGE_S)
-        writer = Writer(lost.first.servers, "since")
+        writer = unpaced_writer(lost.first.servers, "since")
         since = dict(cluster.witness_spec("later", "beat=50"), count=3)
         expect_equal(
             server.api("POST", "/v1/apply", {"children": [since]})[0],
