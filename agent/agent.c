@@ -1,12 +1,11 @@
 #include "agent/agent_internal.h"
-#include "agent/log.h"
 #include "agent/start/runner_order.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
 #include "base/descriptor_table.h"
 #include "base/heap_trim.h"
+#include "base/log.h"
 #include "base/message.h"
-#include "base/trace.h"
 #include "client/endpoints.h"
 #include "model/spec/spec.h"
 #include <errno.h>
@@ -133,7 +132,7 @@ static void keep_lease(struct agent *agent)
     g_autoptr(GError) error = NULL;
     struct store_lease kept = {agent->lease.end_ms, agent->lease.lease_ms,
                                agent->lease.kill_budget_ms};
-    if (!store_save_lease(agent->store, &kept, &error)) log_warning("%s", error->message);
+    if (!store_save_lease(agent->store, &kept, &error)) g_warning("%s", error->message);
 }
 
 static void on_lease(const struct lease *lease, void *data)
@@ -166,14 +165,14 @@ static void agent_finish(struct agent *agent)
     g_autoptr(GError) error = NULL;
     if (agent->finished) return;
     agent->finished = true;
-    if (!warden_link_shutdown(agent->link, &error)) log_warning("shutdown: %s", error->message);
+    if (!warden_link_shutdown(agent->link, &error)) g_warning("shutdown: %s", error->message);
     deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
 }
 
 static void agent_left(bool told, void *data)
 {
     struct agent *agent = data;
-    log_info("left node=%s reported=%d", agent->options->name, told);
+    g_message("left node=%s reported=%d", agent->options->name, told);
     agent_finish(agent);
 }
 
@@ -190,7 +189,7 @@ void agent_leave_check(struct agent *agent)
                                .kill_budget_ms = agent->lease.kill_budget_ms};
     g_autoptr(GError) error = NULL;
     if (!store_save_lease(agent->store, &none, &error)) {
-        log_warning("the leave is not told: %s", error->message);
+        g_warning("the leave is not told: %s", error->message);
         agent_left(false, agent);
         return;
     }
@@ -213,8 +212,8 @@ static void agent_leave(struct agent *agent)
     agent->leaving = true;
     agent->restarting = false;
     deadline_set(&agent->exit_soon, UINT64_MAX);
-    log_info("leaving node=%s children=%zu", agent->options->name,
-             supervisor_count(agent->supervisor));
+    g_message("leaving node=%s children=%zu", agent->options->name,
+              supervisor_count(agent->supervisor));
     if (agent->ready) agent_leave_begin(agent);
 }
 
@@ -274,7 +273,7 @@ static void on_prune(void *data)
 static void on_leave_limit(void *data)
 {
     struct agent *agent = data;
-    log_warning("some children do not stop: the warden kills them");
+    g_warning("some children do not stop: the warden kills them");
     agent_finish(agent);
 }
 
@@ -292,9 +291,9 @@ static void on_stop_signal(bool from_warden, void *data)
     if (from_warden) {
         agent_leave(agent);
     } else if (!agent->leaving && !agent->restarting) {
-        log_info("asked to end: the warden starts another agent, and the children run on; to stop "
-                 "them too, ask the warden, pid %d",
-                 (int)getppid());
+        g_message("asked to end: the warden starts another agent, and the children run on; to stop "
+                  "them too, ask the warden, pid %d",
+                  (int)getppid());
         agent->restarting = true;
         deadline_set(&agent->exit_soon, clock_boot_ms() + RESTART_MS);
     }
@@ -334,7 +333,7 @@ static void on_servers(const char *servers, void *data)
     g_autoptr(GError) error = NULL;
     /* If this fails, the next agent has only the configured servers. */
     if (!store_save_servers(agent->store, agent->options->servers, servers, &error))
-        log_warning("the servers are not kept why=%s", error->message);
+        g_warning("the servers are not kept why=%s", error->message);
 }
 
 /* The configured servers and the last known ones. For g_free. */
@@ -427,8 +426,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->store = store_open(options->data_dir, options->secret_keys, error);
     if (agent->store == NULL) return false;
     if (store_identity(agent->store)->was_copied) {
-        log_warning("the data directory was copied or restored: this is another agent now id=%s",
-                    store_identity(agent->store)->id);
+        g_warning("the data directory was copied or restored: this is another agent now id=%s",
+                  store_identity(agent->store)->id);
     }
     if (!write_pid(agent, error)) return false;
     if (!agent_recall(agent, error)) return false;
@@ -487,8 +486,10 @@ static _Noreturn void become_warden(struct agent *agent)
     sigemptyset(&none);
     signal(SIGPIPE, SIG_DFL);
     sigprocmask(SIG_SETMASK, &none, NULL);
+    log_flush();
     execv(options->warden_argv[0], options->warden_argv);
-    log_warning("run '%s': %s", options->warden_argv[0], g_strerror(errno));
+    g_warning("run '%s': %s", options->warden_argv[0], g_strerror(errno));
+    log_flush();
     _exit(1);
 }
 
@@ -514,13 +515,13 @@ void agent_outlive_warden(struct agent *agent)
     int lock = take_wardens_lock(agent->options->data_dir);
     if (lock < 0 && errno == EWOULDBLOCK) {
         /* Another warden was started while this agent was paused. The processes are its own. */
-        log_warning("nothing is ended: the data directory belongs to another warden");
+        g_warning("nothing is ended: the data directory belongs to another warden");
         return;
     }
     /* The lease that a leave has erased must not come back. */
     if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
-        log_warning("some processes of the dead warden cannot be killed");
+        g_warning("some processes of the dead warden cannot be killed");
     if (lock >= 0) close(lock);
 }
 
@@ -531,20 +532,21 @@ int agent_main(const struct agent_options *options)
     g_autoptr(GError) error = NULL;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
-    trace_install("agent", NULL);
     descriptor_table_enlarge();
+    log_start("agent");
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);
     if (opened && warden_link_serving(agent.link, &error)) {
-        log_info("agent of node=%s http=%s", options->name, agent_http_address(agent.http));
+        g_message("agent of node=%s http=%s", options->name, agent_http_address(agent.http));
         heap_trim_open(&trim, &agent.loop);
         uv_run(&agent.loop, UV_RUN_DEFAULT);
         heap_trim_close(&trim);
     } else {
-        log_warning("start the agent: %s", error->message);
+        g_warning("start the agent: %s", error->message);
     }
     if (agent.restarting && !agent.warden_lost) {
         logs_close(agent.logs); /* flushes; the next agent takes over the rest */
+        log_flush();
         _exit(0);
     }
     bool clean = agent.leaving && !agent.warden_lost;

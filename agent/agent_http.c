@@ -1,5 +1,4 @@
 #include "agent/agent_http.h"
-#include "agent/log.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/message_request.h"
 #include "base/origin.h"
@@ -351,7 +350,7 @@ static int listen_anyway(const char *address, GError **error)
         g_autofree char *other =
             g_strdup_printf("%.*s:0", (int)(strrchr(address, ':') - address), address);
         fd = listen_on(other, NULL);
-        if (fd >= 0) log_warning("%s: it listens on another port", problem->message);
+        if (fd >= 0) g_warning("%s: it listens on another port", problem->message);
     }
     if (fd < 0) g_propagate_error(error, g_steal_pointer(&problem));
     return fd;

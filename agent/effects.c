@@ -2,7 +2,6 @@
  * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
 #include "agent/decide/assignment_events.h"
-#include "agent/log.h"
 #include "agent/start/runner_order.h"
 #include "base/clock.h"
 #include "base/trace.h"
@@ -55,7 +54,7 @@ static bool agent_save_record(struct agent *agent, const char *name, GError **er
 static void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
                              const struct start_failure *failure)
 {
-    log_warning("not started name=%s why=%s", effect->name, failure->reason);
+    g_warning("not started name=%s why=%s", effect->name, failure->reason);
     struct failed_start *failed = g_new(struct failed_start, 1);
     *failed =
         (struct failed_start){g_strdup(effect->name), effect->epoch, effect->incarnation, *failure};
@@ -139,8 +138,8 @@ static void start_as(struct agent *agent, const struct supervisor_effect *effect
     if (!recorded)
         recorded = prepare_start(agent, effect, &failure) && record_start(agent, effect, &failure);
     if (recorded && send_start(agent, effect, account, &failure)) {
-        log_info("start name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
-                 effect->incarnation);
+        g_message("start name=%s epoch=%" PRIu64 " incarnation=%u", effect->name, effect->epoch,
+                  effect->incarnation);
     } else {
         agent_fail_start(agent, effect, &failure);
     }
@@ -340,11 +339,11 @@ static void carry_out_stop(struct agent *agent, const struct supervisor_effect *
 {
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    log_info("stop name=%s epoch=%" PRIu64 " signal=%d within_ms=%" PRId64, effect->name,
-             effect->epoch, effect->signal, effect->kill_after_ms);
+    g_message("stop name=%s epoch=%" PRIu64 " signal=%d within_ms=%" PRId64, effect->name,
+              effect->epoch, effect->signal, effect->kill_after_ms);
     if (agent_give_up_start(agent, effect)) return;
     if (!warden_link_stop(agent->link, &identity, effect->signal, effect->kill_after_ms, &error))
-        log_warning("stop name=%s: %s", effect->name, error->message);
+        g_warning("stop name=%s: %s", effect->name, error->message);
     await_stop(agent, effect);
 }
 
@@ -352,9 +351,9 @@ static void carry_out_extend(struct agent *agent, const struct supervisor_effect
 {
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    log_info("more time to stop name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
+    g_message("more time to stop name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
     if (!warden_link_extend(agent->link, &identity, effect->kill_after_ms, &error))
-        log_warning("extend name=%s: %s", effect->name, error->message);
+        g_warning("extend name=%s: %s", effect->name, error->message);
     await_stop(agent, effect);
 }
 
@@ -362,9 +361,9 @@ static void carry_out_signal(struct agent *agent, const struct supervisor_effect
 {
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    log_info("signal name=%s signal=%d", effect->name, effect->signal);
+    g_message("signal name=%s signal=%d", effect->name, effect->signal);
     if (!warden_link_signal(agent->link, &identity, effect->signal, &error))
-        log_warning("signal name=%s: %s", effect->name, error->message);
+        g_warning("signal name=%s: %s", effect->name, error->message);
 }
 
 static void carry_out_ask_runner(struct agent *agent, const struct supervisor_effect *effect)
@@ -372,13 +371,13 @@ static void carry_out_ask_runner(struct agent *agent, const struct supervisor_ef
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     if (!warden_link_ask_runner(agent->link, &identity, effect->request, effect->value, &error))
-        log_warning("ask the runner name=%s: %s", effect->name, error->message);
+        g_warning("ask the runner name=%s: %s", effect->name, error->message);
 }
 
 static void note_unsaved(struct agent *agent, const char *name, const char *why)
 {
     if (!g_hash_table_contains(agent->unsaved, name)) {
-        log_warning("record name=%s: %s", name, why);
+        g_warning("record name=%s: %s", name, why);
         g_hash_table_add(agent->unsaved, g_strdup(name));
     }
     deadline_set(&agent->save_again, clock_boot_ms() + SAVE_AGAIN_MS);
@@ -480,9 +479,9 @@ void agent_report(struct agent *agent, const char *name)
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
     trace_note(TRACE_CHILD, "%s %s epoch=%" PRIu64 " incarnation=%u pid=%d", name, state,
                status->epoch, status->incarnation, status->pid);
-    log_info("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
-             status->epoch, state, status->incarnation, status->pid,
-             status->reason != NULL ? status->reason : "");
+    g_message("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
+              status->epoch, state, status->incarnation, status->pid,
+              status->reason != NULL ? status->reason : "");
     if (!may_tell(agent, status)) return;
     put_report(agent, status);
     session_report(agent->session, report_wait_ms(agent, status));
@@ -530,7 +529,7 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
     g_array_set_size(agent->effects.items, 0);
     if (!supervisor_step(agent->supervisor, clock_boot_ms(), clock_wall_ms(), event,
                          &agent->effects, &error))
-        log_info("not taken: %s", error->message);
+        g_message("not taken: %s", error->message);
     for (guint i = 0; i < agent->effects.items->len; i++)
         carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i),
                   event->kind);
@@ -613,7 +612,7 @@ static void recall_one(const Brood__AgentRecord *record, void *data)
 {
     struct agent *agent = data;
     if (!supervisor_recall(agent->supervisor, record, store_identity(agent->store)->same_boot))
-        log_warning("a record makes no sense name=%s", record->status->name);
+        g_warning("a record makes no sense name=%s", record->status->name);
     else agent_artifacts_follow(agent, record->status->name);
 }
 
@@ -624,8 +623,8 @@ bool agent_recall(struct agent *agent, GError **error)
     agent->awaited = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, awaited_start_free);
     agent->unsaved = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     if (!store_each(agent->store, recall_one, agent, error)) return false;
-    log_info("recalled children=%zu same_boot=%d", supervisor_count(agent->supervisor),
-             store_identity(agent->store)->same_boot);
+    g_message("recalled children=%zu same_boot=%d", supervisor_count(agent->supervisor),
+              store_identity(agent->store)->same_boot);
     return true;
 }
 

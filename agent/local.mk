@@ -6,7 +6,6 @@ agent_libagent_a_SOURCES = \
 	agent/agent_internal.h \
 	agent/disk_thread.c agent/disk_thread.h \
 	agent/effects.c \
-	agent/log.c agent/log.h \
 	agent/loop_thread.c agent/loop_thread.h \
 	agent/process_owner.c agent/process_owner.h \
 	agent/stop_signal.c agent/stop_signal.h \

@@ -1,7 +1,6 @@
 /* warden_events.c — turns the warden's messages into events for the supervisor, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
-#include "agent/log.h"
 #include "agent/start/start_diagnosis.h"
 #include "base/clock.h"
 #include "model/spec/spec.h"
@@ -37,13 +36,13 @@ static void on_hello(const struct warden_hello *message, void *data)
     if (end_ms == 0 && kept.end_ms > clock_boot_ms()) {
         end_ms = kept.end_ms;
         if (!warden_link_lease(agent->link, end_ms, kept.lease_ms, &error))
-            log_warning("lease: %s", error->message);
+            g_warning("lease: %s", error->message);
     }
     /* Without T and K nothing can be said about what may be started. */
     if (is_kept) lease_recall(&agent->lease, end_ms, kept.lease_ms);
-    log_info("hello children=%u containment=%s agent_starts=%u lease_left_ms=%" PRId64,
-             message->child_count, agent->weak ? "weak" : "cgroup", message->agent_starts,
-             end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
+    g_message("hello children=%u containment=%s agent_starts=%u lease_left_ms=%" PRId64,
+              message->child_count, agent->weak ? "weak" : "cgroup", message->agent_starts,
+              end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
 }
 
 static struct supervisor_event event_about(enum supervisor_event_kind kind,
@@ -112,7 +111,7 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     bool started_again = status != NULL && (status->epoch != identity->epoch ||
                                             status->incarnation != identity->incarnation);
     if (!started_again && !agent->warden_lost && !warden_link_forget(agent->link, identity, &error))
-        log_warning("forget name=%s: %s", identity->name, error->message);
+        g_warning("forget name=%s: %s", identity->name, error->message);
     if (agent->leaving) agent_leave_check(agent);
 }
 
@@ -242,14 +241,13 @@ static void on_empty(const struct warden_exited *message, void *data)
 static void on_fenced(void *data)
 {
     (void)data;
-    log_warning("the lease has ended: what may not outlive it is being stopped");
+    g_warning("the lease has ended: what may not outlive it is being stopped");
 }
 
 static void on_unkillable(const struct warden_unkillable *message, void *data)
 {
     struct supervisor_event event = event_about(EVENT_UNKILLABLE, &message->identity);
-    log_warning("unkillable name=%s epoch=%" PRIu64, message->identity.name,
-                message->identity.epoch);
+    g_warning("unkillable name=%s epoch=%" PRIu64, message->identity.name, message->identity.epoch);
     agent_feed(data, &event);
 }
 
@@ -269,7 +267,7 @@ static void on_notify(const struct warden_notify *message, int socket, void *dat
 static void on_lost(void *data)
 {
     struct agent *agent = data;
-    log_warning("the warden is gone");
+    g_warning("the warden is gone");
     agent->warden_lost = true;
     uv_stop(&agent->loop);
 }

@@ -14,11 +14,14 @@ base_libbase_a_SOURCES = \
 	base/heap_trim.c base/heap_trim.h \
 	base/hex.h \
 	base/little_endian.h \
+	base/log.c base/log.h \
+	base/log_format.c base/log_format.h \
 	base/message.c base/message.h \
 	base/new_file.c base/new_file.h \
 	base/origin.c base/origin.h \
 	base/random.c base/random.h \
 	base/shared_string.c base/shared_string.h \
 	base/small_file.c base/small_file.h \
-	base/trace.c base/trace.h
+	base/trace.c base/trace.h \
+	base/utc.h
 BASE_LIBS = base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

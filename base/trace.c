@@ -4,7 +4,6 @@
 #include "base/decimal.h"
 #include <assert.h>
 #include <errno.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -13,7 +12,6 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define STALLED_MS 100
 #define HEAD_SIZE 120 /* few lines are longer: their tails lie apart, in pages seldom touched */
 
 /* A sequence lock: the reader may be a signal handler that has interrupted the writer. */
@@ -105,17 +103,9 @@ static struct {
     pid_t pid;
     char title[64];
     trace_sink *sink;
+    void (*flush)(void);
     struct sigaction former[CRASHES];
 } installed;
-
-/* A process that has crashed must end, even if nobody reads its log. */
-static bool write_stderr(const char *line, size_t size, void *data)
-{
-    (void)data;
-    struct pollfd output = {.fd = STDERR_FILENO, .events = POLLOUT};
-    return poll(&output, 1, STALLED_MS) == 1 && output.revents == POLLOUT &&
-           write(STDERR_FILENO, line, size) >= 0;
-}
 
 void trace_dump(int signal_number)
 {
@@ -137,16 +127,18 @@ static void on_crash(int number, siginfo_t *details, void *context)
 {
     (void)context;
     trace_dump(number);
+    if (installed.flush != NULL && getpid() == installed.pid) installed.flush();
     for (size_t i = 0; i < CRASHES; i++)
         sigaction(crashes[i], &installed.former[i], NULL);
     if (syscall(SYS_rt_tgsigqueueinfo, getpid(), gettid(), number, details) != 0) raise(number);
 }
 
-void trace_install(const char *program, trace_sink *sink)
+void trace_install(const char *program, trace_sink *sink, void (*flush)(void))
 {
     assert(installed.pid == 0);
     installed.pid = getpid();
-    installed.sink = sink != NULL ? sink : write_stderr;
+    installed.sink = sink;
+    installed.flush = flush;
     snprintf(installed.title, sizeof installed.title, "trace of the %s, pid %d, on SIG", program,
              installed.pid);
 

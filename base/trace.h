@@ -26,10 +26,10 @@ typedef bool trace_sink(const char *line, size_t size, void *data);
 void trace_read(trace_sink *sink, void *data);
 
 /* From now on SIGUSR2 and a crash, which includes a failed assertion, write the trace to `sink`.
- * The crash then takes its usual course: core dump, exit status, a sanitizer's report. A forked
- * process writes nothing. `sink` must be async-signal-safe; NULL: stderr, unless that is stalled.
- * Once, from the main thread. */
-void trace_install(const char *program, trace_sink *sink);
+ * A crash then calls `flush`, unless that is NULL, and takes its usual course: core dump, exit
+ * status, a sanitizer's report. A forked process writes nothing. Both functions must be
+ * async-signal-safe, and must not block for long. Call it once, from the main thread. */
+void trace_install(const char *program, trace_sink *sink, void (*flush)(void));
 /* What those signals do, for a program that blocks SIGUSR2 and reads it from a signalfd. */
 void trace_dump(int signal_number);
 

@@ -1,6 +1,7 @@
 /* brood — the one program: servers, agents, and the commands that talk to them. */
 #include "config.h"
 
+#include "base/log.h"
 #include "cli/command.h"
 #include "model/nearest.h"
 #include <stdio.h>
@@ -152,6 +153,7 @@ static int run(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    log_init();
     int exit_code = EXIT_DONE;
     g_autofree char *help = help_text();
     if (argc > 1 && strcmp(argv[1], "--version") == 0) {

@@ -48,7 +48,7 @@ static int offer(const char *node, const char *join_token, const char *secret)
             return command_fail(reply.exit_code,
                                 "cannot join: %s; 'brood token join %s' makes a new join token",
                                 reply.error, node);
-        command_fail(EXIT_FAILED, "waiting to join: %s", reply.error);
+        g_warning("waiting to join: %s", reply.error);
         g_usleep(PAUSE_US);
     }
     return EXIT_DONE;

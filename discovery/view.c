@@ -195,8 +195,8 @@ static bool complain(struct watch *watch, const struct call_response *response)
     if (why == NULL && is_out_of_touch(response)) why = "this server has no leader";
     if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
     view->complained_ms = now_ms;
-    g_printerr("brood: %s%s: %s\n", watch->server, watch->path,
-               why != NULL ? why : "this is no answer of a brood server");
+    g_warning("%s%s: %s", watch->server, watch->path,
+              why != NULL ? why : "this is no answer of a brood server");
     return true;
 }
 
@@ -230,7 +230,7 @@ static void publish(struct watch *watch, unsigned status)
 {
     struct view *view = watch->view;
     endpoints_succeeded(view->options.endpoints);
-    if (view->warned_away) g_printerr("brood: %s answers\n", watch->server);
+    if (view->warned_away) g_message("%s answers", watch->server);
     view->warned_away = watch->failing = false;
     if (status == 200) prove(watch);
     else g_ptr_array_set_size(watch->gathered, 0);

@@ -134,7 +134,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->plane = plane;
     server->opened_ms = clock_wall_ms();
     server->port = port;
-    server->audit = audit_open(options->audit ? STDERR_FILENO : -1);
+    server->audit = audit_open(options->audit);
     struct blob_store_options blobs = {.data_dir = options->data_dir,
                                        .server_id = options->server_id,
                                        .bytes_max = options->blob_bytes_max,

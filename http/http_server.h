@@ -36,7 +36,7 @@ struct http_options {
     bool tokens; /* a request needs credentials */
     /* See server/token_files.h; borrowed until it is closed; NULL or "": there is none. */
     const char *local_token_hash, *admin_token_hash;
-    bool audit; /* writes the lines of audit.h to standard error */
+    bool audit; /* logs the lines of audit.h */
 };
 
 /* Binds, starts the threads, and makes the process ignore SIGPIPE. Strings are copied. The control

@@ -3,7 +3,7 @@
 #include "base/address.h"
 #include "base/descriptor_table.h"
 #include "base/fail_errno.h"
-#include "base/trace.h"
+#include "base/log.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/peers/peer_credentials.h"
@@ -210,8 +210,8 @@ static int open_and_serve(struct run *run, GError **error)
 int server_main(const struct config *config, GError **error)
 {
     g_assert(error != NULL);
-    trace_install("server", NULL);
     descriptor_table_enlarge();
+    log_start("server");
     /* glibc would raise both to the size of a snapshot, and keep that much in each thread. */
     mallopt(M_MMAP_THRESHOLD, 512 * 1024);
     mallopt(M_TRIM_THRESHOLD, 1024 * 1024);

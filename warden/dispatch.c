@@ -13,7 +13,7 @@ uint32_t dispatch(void *message, size_t size)
     const char *fault =
         size > WARDEN_MESSAGE_SIZE_MAX ? "it is too large" : request_check(message, size, &strings);
     if (fault != NULL) {
-        log_line("a message of the agent (%zu bytes) is refused: %s", size, fault);
+        log_warning("a message of the agent (%zu bytes) is refused: %s", size, fault);
         return 0;
     }
     uint32_t kind = ((const struct warden_header *)message)->kind;

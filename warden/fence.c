@@ -39,12 +39,12 @@ void fence_extend(const struct warden_lease *message)
     uint64_t now_ms = clock_boot_ms(), former_lease_ms = lease.lease_ms;
     switch (lease_clock_extend(&lease, now_ms, message->end_ms, message->lease_ms)) {
     case LEASE_CLOCK_REFUSED:
-        log_line("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
+        log_warning("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
         return;
     case LEASE_CLOCK_SAME: return;
     case LEASE_CLOCK_SHORTENED:
-        log_line("a lease that ends in more than its %llu ms is shortened to that",
-                 (unsigned long long)message->lease_ms);
+        log_warning("a lease that ends in more than its %llu ms is shortened to that",
+                    (unsigned long long)message->lease_ms);
         break;
     case LEASE_CLOCK_EXTENDED: break;
     }
@@ -64,13 +64,13 @@ void fence_enforce(struct process *process, uint64_t now_ms)
     uint64_t kill_ms = lease_clock_kill_ms(&lease);
     if (now_ms >= kill_ms) {
         if (process->kill_sent) return;
-        log_line("%s: killed, for the lease ends", process->identity.name);
+        log_warning("%s: killed, for the lease ends", process->identity.name);
         process->fenced = true;
         process_kill(process);
     } else if (now_ms >= stop_ms) {
         loop_wake_at(kill_ms);
         if (process->fenced || process->stopping) return;
-        log_line("%s: asked to end, for the lease does", process->identity.name);
+        log_info("%s: asked to end, for the lease does", process->identity.name);
         process->fenced = true;
         stop_begin(process, process->stop_signal, now_ms, kill_ms);
     } else {
@@ -119,7 +119,7 @@ void fence_on_tick(uint64_t now_ms)
     if (!fence_told) {
         fence_told = true;
         trace_note(TRACE_LEASE, "ended");
-        log_line("the lease has ended");
+        log_warning("the lease has ended");
         link_tell_fenced();
     }
     report_unkillable(now_ms);

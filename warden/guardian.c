@@ -86,7 +86,7 @@ static void question(int warden, struct doubt *doubt)
         syscall(SYS_pidfd_send_signal, warden, SIGCHLD, NULL, 0);
         return;
     }
-    log_line("guardian: the warden does not run: killing it, for its agent to take its place");
+    log_warning("guardian: the warden does not run: killing it, for its agent to take its place");
     syscall(SYS_pidfd_send_signal, warden, SIGKILL, NULL, 0);
 }
 
@@ -102,7 +102,8 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
             bool late = cgroup_is_populated(descriptors[KEPT_FENCED]);
             ssize_t ignored = write(descriptors[KEPT_KILL_FENCED], "1", 1);
             (void)ignored;
-            if (late) log_line("guardian: the warden has not fenced in time: killed what is left");
+            if (late)
+                log_warning("guardian: the warden has not fenced in time: killed what is left");
             /* Even with nothing to fence, the warden may be paused while its agent renews the
              * lease. Find out. */
             *doubt = (struct doubt){.since_ms = clock_boot_ms()};
@@ -152,7 +153,7 @@ static _Noreturn void guard(pid_t warden)
     bool gone = descriptors[KEPT_WARDEN] < 0 && errno == ESRCH;
     for (int i = gone ? KEPT_KILL : 0; i <= KEPT_TIMER; i++) {
         if (descriptors[i] >= 0) continue;
-        log_line("guard the children: %s", log_why(errno));
+        log_error("guard the children: %s", log_why(errno));
         _exit(1);
     }
     /* If we were reparented, the pidfd may be of another process that reuses the pid. */
@@ -163,9 +164,9 @@ static _Noreturn void guard(pid_t warden)
     if (!gone) stand_by(descriptors);
     /* ENODEV after a clean leave, or when the next warden was here already: nothing is left. */
     if (write(descriptors[KEPT_KILL], "1", 1) == 1)
-        log_line("warden %d has died: its children and all that they started are killed", warden);
+        log_error("warden %d has died: its children and all that they started are killed", warden);
     else if (errno != ENODEV)
-        log_line("kill the children of warden %d: %s", warden, log_why(errno));
+        log_warning("kill the children of warden %d: %s", warden, log_why(errno));
     _exit(0);
 }
 
@@ -180,7 +181,7 @@ static void start(void)
         guardian.pid = pid;
         return;
     }
-    log_line("start the guardian: %s", log_why(errno));
+    log_warning("start the guardian: %s", log_why(errno));
     guardian.restart_ms = guardian.started_ms + LIVED_MS;
     loop_wake_at(guardian.restart_ms);
 }
@@ -192,7 +193,7 @@ void guardian_open(char **arguments)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     poke = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (shared == MAP_FAILED || poke < 0) {
-        log_line("there is no guardian: %s", log_why(errno));
+        log_warning("there is no guardian: %s", log_why(errno));
         shared = NULL;
         return;
     }
@@ -226,7 +227,7 @@ bool guardian_on_end(pid_t pid)
 {
     if (pid != guardian.pid) return false;
     guardian.pid = 0;
-    log_line("the guardian has ended: starting another");
+    log_warning("the guardian has ended: starting another");
     uint64_t now_ms = clock_boot_ms();
     if (now_ms - guardian.started_ms >= LIVED_MS) {
         start();

@@ -66,7 +66,8 @@ void process_begin(struct process *process, pid_t pid)
 void process_fail(struct process *process, enum warden_step step, int error)
 {
     warden_assert(!process_is_live(process) && step != 0);
-    log_about(&process->identity, "not started, step %d: %s", (int)step, log_why(error));
+    log_about(LOG_LEVEL_WARNING, &process->identity, "not started, step %d: %s", (int)step,
+              log_why(error));
     process_close(process);
     process->failed_step = (uint8_t)step;
     process->end->failed_error = error;
@@ -105,7 +106,8 @@ static bool has_emptied(struct process *process)
     if (cgroup_remove(process)) return true;
     if (process->events < 0) return false; /* asked again by the tick */
     if (!cgroup_remove_tree(process))
-        log_about(&process->identity, "its empty cgroup cannot be removed: %s", log_why(errno));
+        log_about(LOG_LEVEL_WARNING, &process->identity, "its empty cgroup cannot be removed: %s",
+                  log_why(errno));
     return true;
 }
 
@@ -154,8 +156,8 @@ bool process_on_end(pid_t pid, int code, int signal)
     process_enter(process, PROCESS_EXITED);
     process->end->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
-        log_about(&process->identity, "ended %s %d%s%s", signal != 0 ? "by signal" : "with code",
-                  signal != 0 ? signal : code,
+        log_about(LOG_LEVEL_INFO, &process->identity, "ended %s %d%s%s",
+                  signal != 0 ? "by signal" : "with code", signal != 0 ? signal : code,
                   process->end->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
                   process->fenced ? " (the lease has ended)" : "");
     }
@@ -198,7 +200,7 @@ void process_report_unkillable(struct process *process)
     if (process->state == PROCESS_EXITED && !cgroup_is_weak()) process_on_events(process);
     if (process->state == PROCESS_ENDED) return;
     process->unkillable = true;
-    log_about(&process->identity, "was killed and lives on: unkillable");
+    log_about(LOG_LEVEL_WARNING, &process->identity, "was killed and lives on: unkillable");
     link_tell(process, NEWS_UNKILLABLE);
 }
 

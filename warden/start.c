@@ -37,7 +37,7 @@ void start_refuse_all(void)
 
 static void refuse(const struct warden_identity *identity, enum warden_step step, int error)
 {
-    log_about(identity, "start refused: %s",
+    log_about(LOG_LEVEL_WARNING, identity, "start refused: %s",
               step == WARDEN_STEP_LEASE ? "the lease is over or about to end" : log_why(error));
     link_refuse(identity, step, error);
 }
@@ -48,7 +48,7 @@ static struct process *admit(const struct warden_start *start)
     const struct warden_identity *identity = &start->identity;
     struct process *former = table_find_name(identity->name);
     if (former != NULL && former->state != PROCESS_ENDED) {
-        if (former == table_find(identity)) log_about(identity, "lives already");
+        if (former == table_find(identity)) log_about(LOG_LEVEL_INFO, identity, "lives already");
         else refuse(identity, WARDEN_STEP_TABLE, EEXIST);
         return NULL;
     }
@@ -236,7 +236,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
         /* The agent will see it as starting until it ends. */
-        log_line("%s: watch its exec: %s", process->identity.name, log_why(errno));
+        log_warning("%s: watch its exec: %s", process->identity.name, log_why(errno));
     }
 }
 
@@ -272,7 +272,7 @@ void start_on_outcome(struct process *process, bool dead)
     process_close_one(&process->outcome);
     process->exec_done = true;
     process_enter(process, PROCESS_RUNNING);
-    log_about(&process->identity, "started, pid %d", process->pid);
+    log_about(LOG_LEVEL_INFO, &process->identity, "started, pid %d", process->pid);
     link_tell(process, NEWS_STARTED);
     if (process->notify >= 0) link_tell(process, NEWS_NOTIFY);
 }

@@ -18,7 +18,7 @@ static void send_signal(const struct process *process, int number)
 {
     if (process->state >= PROCESS_EXITED) return;
     if (kill(process->pid, number) != 0 && errno != ESRCH)
-        log_line("%s: send signal %d: %s", process->identity.name, number, log_why(errno));
+        log_warning("%s: send signal %d: %s", process->identity.name, number, log_why(errno));
 }
 
 static bool has_runner(const struct process *process)
@@ -29,7 +29,7 @@ static bool has_runner(const struct process *process)
 static void ask_runner(const struct process *process, enum runner_request request, int value)
 {
     if (sigqueue(process->pid, SIGRTMIN + (int)request, (union sigval){.sival_int = value}) != 0)
-        log_line("%s: ask its runner: %s", process->identity.name, log_why(errno));
+        log_warning("%s: ask its runner: %s", process->identity.name, log_why(errno));
 }
 
 /* Without cgroups, finding a child's processes takes a scan of /proc. With many children to fence
@@ -109,7 +109,7 @@ void stop_rest(struct process *process)
     }
     name_left(process);
     if (process->end->left > 0)
-        log_line("%s: has left %u: %s", process->identity.name, process->end->left,
+        log_info("%s: has left %u: %s", process->identity.name, process->end->left,
                  process->end->left_names);
     if (process->end->asked != 0) {
         if (!process->rest_asked) ask_rest(process);
@@ -124,7 +124,7 @@ static struct process *find_live(const struct warden_identity *identity, const c
 {
     struct process *process = table_find(identity);
     if (process == NULL) {
-        log_about(identity, "%s asked for, but it is not known", what);
+        log_about(LOG_LEVEL_INFO, identity, "%s asked for, but it is not known", what);
         return NULL;
     }
     return process_is_live(process) ? process : NULL; /* its end is being reported */
@@ -144,11 +144,11 @@ void stop_child(const struct warden_stop *message)
     }
     process->stopping = true;
     if (message->signal == 0) {
-        log_line("%s: killed on request", process->identity.name);
+        log_info("%s: killed on request", process->identity.name);
         process_kill(process);
         return;
     }
-    log_line("%s: asked to end with signal %d", process->identity.name, message->signal);
+    log_info("%s: asked to end with signal %d", process->identity.name, message->signal);
     stop_begin(process, message->signal, now_ms, kill_ms);
 }
 
@@ -190,8 +190,8 @@ static void kill_late(struct process *process)
 {
     process->end->late = true;
     if (process->state == PROCESS_EXITED) name_left(process);
-    log_line("%s: killed, it did not end in time%s%s", process->identity.name,
-             process->end->left > 0 ? ": " : "", process->end->left_names);
+    log_warning("%s: killed, it did not end in time%s%s", process->identity.name,
+                process->end->left > 0 ? ": " : "", process->end->left_names);
     process_kill(process);
 }
 

@@ -88,7 +88,7 @@ static void tell_agent_to_leave(void)
 static void leave(const char *why)
 {
     if (warden.leaving) return;
-    log_line("leaving: %s", why);
+    log_info("leaving: %s", why);
     brood_notify("STOPPING=1");
     warden.leaving = true;
     warden.childless = process_live_count() == 0;
@@ -113,7 +113,7 @@ static void on_leave_limit(uint64_t now_ms)
     }
     bool childless = process_live_count() == 0;
     if (childless && warden.childless) {
-        log_line("the agent does not end: it is killed");
+        log_warning("the agent does not end: it is killed");
         warden.leave_ms = NEVER_MS;
         warden.may_retry = false;
         worker_signal(SIGKILL);
@@ -201,7 +201,7 @@ static void on_signals(void)
         } else if (signals[i].ssi_signo == SIGUSR2) {
             trace_dump(SIGUSR2);
         } else if (signals[i].ssi_signo == SIGUSR1 || signals[i].ssi_signo == SIGHUP) {
-            log_line("%s: restarting the agent",
+            log_info("%s: restarting the agent",
                      signals[i].ssi_signo == SIGHUP ? "SIGHUP" : "SIGUSR1");
             worker_signal(SIGKILL); /* the agent is built to survive a crash */
         } else {
@@ -245,7 +245,7 @@ static bool open_signals(void)
     sigdelset(&all, SIGTRAP);
     sigdelset(&all, SIGSYS);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    trace_install("warden", log_trace_line);
+    trace_install("warden", log_trace_line, NULL);
     sigaction(SIGUSR2, &usual, NULL);
     warden.signals = signalfd(-1, &wanted, SFD_CLOEXEC | SFD_NONBLOCK);
     return warden.signals >= 0;
@@ -298,8 +298,8 @@ static void run(void)
 
 static void print_usage(void)
 {
-    log_line("usage: brood-warden --data-dir DIRECTORY [--name NAME] [--pid-file FILE] "
-             "[--cgroup-id ID] [--lease-ms T] [--watchdog DEVICE] -- WORKER [ARGUMENT…]");
+    log_error("usage: brood-warden --data-dir DIRECTORY [--name NAME] [--pid-file FILE] "
+              "[--cgroup-id ID] [--lease-ms T] [--watchdog DEVICE] -- WORKER [ARGUMENT…]");
 }
 
 static bool read_options(struct options *options, char **argv)
@@ -364,13 +364,13 @@ static bool open_cgroups(const struct options *options)
     bool cleared = cgroup_clear(former, interrupt) && cgroup_clear(base, interrupt);
     process_close_one(&interrupt);
     if (!cleared) {
-        log_line("asked to end while waiting for a former warden's processes");
+        log_info("asked to end while waiting for a former warden's processes");
         return false;
     }
     cgroup_open();
     limits_open(name);
     if (!files_store_path("cgroup", cgroup_path())) {
-        log_line("store the cgroup's path: %s", log_why(errno));
+        log_error("store the cgroup's path: %s", log_why(errno));
         return false;
     }
     return true;
@@ -389,7 +389,7 @@ int main(int argc, char **argv)
     if (opened != FILES_OPEN) return opened == FILES_LOCKED ? EXIT_LOCKED : EXIT_FAILED;
     if (!open_signals() || !loop_open() || !loop_add(warden.signals, EPOLLIN, SOURCE_SIGNALS, 0) ||
         !start_open() || !output_open() || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
-        log_line("start: %s", log_why(errno));
+        log_error("start: %s", log_why(errno));
         files_close();
         return EXIT_FAILED;
     }
@@ -398,7 +398,7 @@ int main(int argc, char **argv)
         return EXIT_FAILED;
     }
     if (options.watchdog != NULL && !watchdog_open(options.watchdog)) {
-        log_line("open the watchdog %s: %s", options.watchdog, log_why(errno));
+        log_error("open the watchdog %s: %s", options.watchdog, log_why(errno));
         files_close();
         return EXIT_FAILED;
     }
@@ -415,6 +415,6 @@ int main(int argc, char **argv)
     cgroup_close();
     files_store_path("cgroup", "");
     files_close();
-    log_line("left");
+    log_info("left");
     return EXIT_OK;
 }

@@ -11,8 +11,9 @@
 static struct {
     int descriptor;
     bool is_socket;
+    struct log_format format;
     unsigned dropped;
-} output = {.descriptor = STDERR_FILENO};
+} output = {.descriptor = STDERR_FILENO, .format.program = "warden"};
 
 /* O_NONBLOCK belongs to the open file, which we share with whoever started us. So pipes and
  * terminals are opened a second time; a socket cannot be, but knows MSG_DONTWAIT; a regular file
@@ -21,6 +22,7 @@ void log_open(void)
 {
     struct stat status;
     output.descriptor = STDERR_FILENO;
+    output.format.journal = log_stderr_is_journal();
     if (fstat(STDERR_FILENO, &status) != 0) return;
     output.is_socket = S_ISSOCK(status.st_mode);
     if (!S_ISFIFO(status.st_mode) && !S_ISCHR(status.st_mode)) return;
@@ -36,29 +38,32 @@ static bool write_all(const char *text, size_t size)
     return written >= 0;
 }
 
+static bool write_line(enum log_level level, const char *text, size_t size)
+{
+    char line[LOG_LINE_SIZE];
+    if (output.dropped > 0 &&
+        write_all(line, log_format_dropped(&output.format, output.dropped, line, sizeof line)))
+        output.dropped = 0;
+    if (write_all(line, log_format_line(&output.format, level, text, size, line, sizeof line)))
+        return true;
+    output.dropped++;
+    return false;
+}
+
 bool log_trace_line(const char *line, size_t size, void *data)
 {
     (void)data;
-    return write_all(line, size);
+    return write_line(LOG_LEVEL_INFO, line, size - 1);
 }
 
-void log_line(const char *format, ...)
+void log_line(enum log_level level, const char *format, ...)
 {
     int saved = errno;
-    char line[LOG_LINE_SIZE];
-    if (output.dropped > 0) {
-        int size = snprintf(line, sizeof line, "brood-warden: %u lines could not be written\n",
-                            output.dropped);
-        if (write_all(line, (size_t)size)) output.dropped = 0;
-    }
-    int prefix = snprintf(line, sizeof line, "brood-warden: ");
+    char text[LOG_LINE_SIZE] = "";
     va_list arguments;
     va_start(arguments, format);
-    int size = vsnprintf(line + prefix, sizeof line - (size_t)prefix - 1, format, arguments);
+    vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    size_t end = (size_t)prefix + (size_t)(size < 0 ? 0 : size);
-    if (end > sizeof line - 2) end = sizeof line - 2;
-    line[end] = '\n';
-    if (!write_all(line, end + 1)) output.dropped++;
+    write_line(level, text, strlen(text));
     errno = saved;
 }

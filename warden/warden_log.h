@@ -1,10 +1,10 @@
-/* warden_log.h — one line a decision, on stderr. Never blocks and never allocates: a line that
- * cannot be written at once is dropped and counted, because a stalled terminal must not stall the
- * fence. */
+/* warden_log.h — the warden's log on stderr, in the format of base/log_format.h. The warden has no
+ * threads and does not allocate, so there is no queue: a line that a pipe, socket or terminal does
+ * not accept at once is dropped and counted, because a stalled reader must not delay the fence. */
 #ifndef BROOD_WARDEN_WARDEN_LOG_H
 #define BROOD_WARDEN_WARDEN_LOG_H
 
-#include <stdbool.h>
+#include "base/log_format.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,15 +15,18 @@ void log_open(void);
 /* The trace_sink for base/trace.h. */
 bool log_trace_line(const char *line, size_t size, void *data);
 /* A newline is added. errno is kept. */
-void log_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void log_line(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));
+#define log_info(...) log_line(LOG_LEVEL_INFO, __VA_ARGS__)
+#define log_warning(...) log_line(LOG_LEVEL_WARNING, __VA_ARGS__)
+#define log_error(...) log_line(LOG_LEVEL_ERROR, __VA_ARGS__)
 /* A line that begins with "name epoch/incarnation: ". */
-#define log_about(identity, format, ...)                                                           \
-    log_line("%s %llu/%u: " format, (identity)->name, (unsigned long long)(identity)->epoch,       \
-             (identity)->incarnation, ##__VA_ARGS__)
+#define log_about(level, identity, format, ...)                                                    \
+    log_line(level, "%s %llu/%u: " format, (identity)->name,                                       \
+             (unsigned long long)(identity)->epoch, (identity)->incarnation, ##__VA_ARGS__)
 /* On in every build. Not assert(3), which allocates and can block on stderr. A warden that aborts
  * takes all children with it, so this is only for mistakes that would break a guarantee. */
 #define warden_assert(condition)                                                                   \
-    ((condition) ? (void)0 : (log_line("%s: assertion failed: %s", __func__, #condition), abort()))
+    ((condition) ? (void)0 : (log_error("%s: assertion failed: %s", __func__, #condition), abort()))
 /* What an errno means, from a constant table: strerror asks for memory since glibc 2.41. */
 static inline const char *log_why(int error)
 {

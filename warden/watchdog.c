@@ -24,15 +24,15 @@ bool watchdog_open(const char *device)
 /* Any byte but V, the magic close character. */
 static void feed(void)
 {
-    if (write(watchdog.device, "", 1) != 1) log_line("feed the watchdog: %s", log_why(errno));
+    if (write(watchdog.device, "", 1) != 1) log_warning("feed the watchdog: %s", log_why(errno));
 }
 
 void watchdog_on_tick(uint64_t now_ms, bool unkillable)
 {
     if (watchdog.device < 0) return;
     if (unkillable != watchdog.starved) {
-        log_line(unkillable ? "the watchdog is not fed any more: it will reset the machine"
-                            : "the watchdog is fed again");
+        log_error(unkillable ? "the watchdog is not fed any more: it will reset the machine"
+                             : "the watchdog is fed again");
     }
     watchdog.starved = unkillable;
     if (now_ms >= watchdog.next_ms) {
@@ -45,7 +45,7 @@ void watchdog_on_tick(uint64_t now_ms, bool unkillable)
 void watchdog_close(void)
 {
     if (watchdog.device < 0) return;
-    if (write(watchdog.device, "V", 1) != 1) log_line("stop the watchdog: %s", log_why(errno));
+    if (write(watchdog.device, "V", 1) != 1) log_warning("stop the watchdog: %s", log_why(errno));
     close(watchdog.device);
     watchdog.device = -1;
 }

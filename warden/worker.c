@@ -33,7 +33,7 @@ static int lease_socket = -1;
 static void open_lease_socket(int descriptor)
 {
     lease_socket = descriptor;
-    if (!loop_add(descriptor, EPOLLIN, SOURCE_LEASE, 0)) log_line("listen for the lease");
+    if (!loop_add(descriptor, EPOLLIN, SOURCE_LEASE, 0)) log_warning("listen for the lease");
 }
 
 static void close_lease_socket(void)
@@ -59,11 +59,11 @@ void worker_receive_lease(void)
         if (fault == NULL && message.header.kind == WARDEN_LEASE) {
             fence_extend(&message);
         } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
-            log_line("the agent hangs: it is killed, and another one started");
+            log_warning("the agent hangs: it is killed, and another one started");
             worker_signal(SIGKILL);
         } else {
-            log_line("a message about the lease is refused: %s",
-                     fault != NULL ? fault : "its kind");
+            log_warning("a message about the lease is refused: %s",
+                        fault != NULL ? fault : "its kind");
         }
     }
 }
@@ -92,7 +92,7 @@ static _Noreturn void run(int socket, int lease)
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     execvp(worker.arguments[0], worker.arguments);
-    log_line("run the agent %s: %s", worker.arguments[0], log_why(errno));
+    log_error("run the agent %s: %s", worker.arguments[0], log_why(errno));
     _exit(EXIT_NO_WORKER);
 }
 
@@ -122,7 +122,7 @@ void worker_start(void)
     int pair[2], lease_pair[2];
     worker.restart_ms = NEVER_MS;
     if (!open_sockets(pair, lease_pair)) {
-        log_line("make the sockets for the agent: %s", log_why(errno));
+        log_warning("make the sockets for the agent: %s", log_why(errno));
         start_later();
         return;
     }
@@ -136,13 +136,13 @@ void worker_start(void)
     if (pid < 0) {
         close(pair[0]);
         close(lease_pair[0]);
-        log_line("start the agent: %s", log_why(saved));
+        log_warning("start the agent: %s", log_why(saved));
         start_later();
         return;
     }
     worker.pid = pid;
     worker.started_ms = clock_boot_ms();
-    log_line("the agent is started, pid %d", pid);
+    log_info("the agent is started, pid %d", pid);
     open_lease_socket(lease_pair[0]);
     link_open(pair[0], worker.starts++, fence_lease_end_ms());
 }
@@ -158,7 +158,7 @@ void worker_on_end(int code, int signal)
     worker_receive_lease(); /* apply its last renewal */
     close_lease_socket();
     link_close();
-    log_line("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
+    log_info("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
              signal != 0 ? signal : code);
     if (clock_boot_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
     start_later();

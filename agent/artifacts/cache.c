@@ -1,6 +1,5 @@
 #include "agent/artifacts/cache.h"
 #include "agent/artifacts/tree.h"
-#include "agent/log.h"
 #include "base/hex.h"
 #include "base/message.h"
 #include "model/spec/artifact.h"
@@ -250,10 +249,10 @@ static void job_finish(struct artifact_cache *cache, struct job *job)
     else g_hash_table_remove(cache->present, job->folder);
     if (job->kind == JOB_MEASURE) remove_oldest(cache);
     else if (job->error == NULL && job->kind != JOB_LOOK)
-        log_info("artifacts %s folder=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
-                 job->folder);
+        g_message("artifacts %s folder=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
+                  job->folder);
     else if (job->error != NULL && !job->cancelled)
-        log_warning("artifacts folder=%s: %s", job->folder, job->error->message);
+        g_warning("artifacts folder=%s: %s", job->folder, job->error->message);
     for (struct artifact_wait *wait; (wait = g_queue_pop_head(&job->waits)) != NULL;) {
         if (job->present || job_serves(job, wait)) {
             wait->done(job->error, wait->data);

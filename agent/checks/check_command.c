@@ -1,6 +1,5 @@
 #include "agent/checks/check_command.h"
 #include "agent/decide/last_words.h"
-#include "agent/log.h"
 #include "base/deadline.h"
 #include "model/spec/signals.h"
 #include "model/spec/spec.h"
@@ -72,7 +71,7 @@ static void kill_cgroup(const struct check_command *command)
     int file = open(path, O_WRONLY | O_CLOEXEC);
     if (file < 0) return;
     if (write(file, "1", 1) != 1 && errno != ENODEV)
-        log_warning("write %s: %s", path, g_strerror(errno));
+        g_warning("write %s: %s", path, g_strerror(errno));
     close(file);
 }
 

@@ -6,7 +6,6 @@
 #include "agent/decide/check_policy.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/decide/secret_mask.h"
-#include "agent/log.h"
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/deadline.h"
@@ -131,13 +130,13 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
     case CHECK_WAIT: break;
     case CHECK_PROBE: begin_probe(subject); break;
     case CHECK_PASSED:
-        log_info("ready name=%s epoch=%" PRIu64 " incarnation=%u", identity.name, identity.epoch,
-                 identity.incarnation);
+        g_message("ready name=%s epoch=%" PRIu64 " incarnation=%u", identity.name, identity.epoch,
+                  identity.incarnation);
         feed(checks, &identity, (struct supervisor_event){.kind = EVENT_READY});
         break;
     case CHECK_FAILED:
-        log_warning("check failed name=%s epoch=%" PRIu64 " incarnation=%u why=%s", identity.name,
-                    identity.epoch, identity.incarnation, decision->reason);
+        g_warning("check failed name=%s epoch=%" PRIu64 " incarnation=%u why=%s", identity.name,
+                  identity.epoch, identity.incarnation, decision->reason);
         cancel_probe(subject);
         feed(checks, &identity,
              (struct supervisor_event){

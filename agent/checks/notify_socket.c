@@ -1,5 +1,4 @@
 #include "agent/checks/notify_socket.h"
-#include "agent/log.h"
 #include "base/message.h"
 #include <errno.h>
 #include <glib.h>
@@ -68,9 +67,9 @@ static bool receive_one(struct notify *notify)
         notify->on_notice(&message, notify->data);
     } else if (!notify->has_warned) {
         notify->has_warned = true;
-        log_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
-                    "one of this child's",
-                    notify->process_owner.name, (int)sender);
+        g_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
+                  "one of this child's",
+                  notify->process_owner.name, (int)sender);
     }
     if (!notify->closing) drop(notify);
     return !notify->closing;
@@ -92,7 +91,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     struct notify *notify = poll->data;
     (void)events;
     if (status < 0) {
-        log_warning("notify name=%s: %s", notify->process_owner.name, uv_strerror(status));
+        g_warning("notify name=%s: %s", notify->process_owner.name, uv_strerror(status));
         uv_poll_stop(poll);
         return;
     }
@@ -112,7 +111,7 @@ struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_own
     int status = uv_poll_init(loop, &notify->poll, socket);
     if (status == 0) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
     if (status == 0) return notify;
-    log_warning("notify name=%s: %s", process_owner->name, uv_strerror(status));
+    g_warning("notify name=%s: %s", process_owner->name, uv_strerror(status));
     close(socket);
     g_free(notify);
     return NULL;

@@ -1,6 +1,5 @@
 #include "agent/logs/log_writer.h"
 #include "agent/decide/formats/log_line.h"
-#include "agent/log.h"
 #include "agent/logs/log_file.h"
 #include "agent/session/waits.h"
 #include "base/clock.h"
@@ -214,7 +213,7 @@ void log_writer_close(struct log_writer *writer)
     writer->closing = true;
     g_cond_signal(&writer->work);
     while (!writer->ended && g_cond_wait_until(&writer->progress, &writer->lock, end)) {}
-    if (!writer->ended) log_warning("output is lost: the disk takes nothing");
+    if (!writer->ended) g_warning("output is lost: the disk takes nothing");
     for (struct log_queue *queue;
          writer->ended && (queue = g_queue_pop_head(&writer->done)) != NULL;)
         queue_free(queue);

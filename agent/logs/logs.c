@@ -2,7 +2,6 @@
 #include "agent/decide/formats/log_line.h"
 #include "agent/decide/last_words.h"
 #include "agent/decide/secret_mask.h"
-#include "agent/log.h"
 #include "agent/logs/log_writer.h"
 #include "base/clock.h"
 #include "base/deadline.h"
@@ -96,8 +95,8 @@ static void complain(struct logs *logs, const struct log_queue *queue, const cha
     uint64_t now_ms = clock_boot_ms();
     if (logs->complained_ms != 0 && now_ms - logs->complained_ms < COMPLAIN_MS) return;
     logs->complained_ms = now_ms;
-    log_warning("output is lost name=%s directory=%s error=%s", log_queue_name(queue),
-                logs->directory, why);
+    g_warning("output is lost name=%s directory=%s error=%s", log_queue_name(queue),
+              logs->directory, why);
 }
 
 /* After a loss, the rest of the broken line is dropped too. */
@@ -263,7 +262,7 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
         stream->logs = logs;
         stream->fd = output[i];
         if (ioctl(stream->fd, FIONBIO, &(int){1}) != 0 || !stream_watch(stream)) {
-            log_warning("output cannot be read name=%s", name);
+            g_warning("output cannot be read name=%s", name);
             close(output[i]);
             g_free(stream);
             continue;

@@ -1,5 +1,4 @@
 #include "agent/messages/channel.h"
-#include "agent/log.h"
 #include "base/clock.h"
 #include "base/deadline.h"
 #include <errno.h>
@@ -208,8 +207,8 @@ static void complain(struct connection *connection, const char *what)
 {
     if (connection->complained) return; /* once per process, or it could flood the log */
     connection->complained = true;
-    log_warning("channel name=%s epoch=%" PRIu64 ": a line is skipped: %s", connection->name,
-                connection->epoch, what);
+    g_warning("channel name=%s epoch=%" PRIu64 ": a line is skipped: %s", connection->name,
+              connection->epoch, what);
 }
 
 static bool take_line(const char *text, size_t size, void *data)
@@ -290,7 +289,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     if (open && !connection->closing && events & UV_WRITABLE) open = write_some(connection);
     if (connection->closing) return;
     if (!open) {
-        log_info("channel name=%s epoch=%" PRIu64 " closed", connection->name, connection->epoch);
+        g_message("channel name=%s epoch=%" PRIu64 " closed", connection->name, connection->epoch);
         connection_close(connection);
         return;
     }
@@ -414,7 +413,7 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     if (former != NULL) connection_close(former);
     struct connection *connection = g_new0(struct connection, 1);
     if (uv_poll_init(channels->loop, &connection->poll, fd) != 0) {
-        log_warning("channel name=%s: it cannot be used", name);
+        g_warning("channel name=%s: it cannot be used", name);
         close(fd);
         g_free(connection);
         return;

@@ -1,6 +1,5 @@
 /* handoff.c — asks a child for its state, and gives one its state, over its channel. */
 #include "agent/agent_internal.h"
-#include "agent/log.h"
 #include "base/clock.h"
 #include <inttypes.h>
 #include <string.h>
@@ -95,9 +94,9 @@ static void feed_answer(struct handoff_request *request, Brood__HandoffAnswer__K
     answer.state = state;
     answer.reason = reason;
     request->over = true;
-    log_info("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", request->name,
-             request->epoch, (int)kind, state != NULL ? strlen(state) : 0,
-             reason != NULL ? reason : "");
+    g_message("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", request->name,
+              request->epoch, (int)kind, state != NULL ? strlen(state) : 0,
+              reason != NULL ? reason : "");
     agent_feed(request->agent,
                &(struct supervisor_event){.kind = request->conflicts ? EVENT_CONFLICT_ANSWERED
                                                                      : EVENT_HANDOFF_ANSWERED,
@@ -150,8 +149,8 @@ static void ask(struct agent *agent, const struct supervisor_effect *effect, con
                                   .done = on_answer,
                                   .data = request};
     request->conflicts = index == 0;
-    log_info("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
-             order.timeout_ms);
+    g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
+              order.timeout_ms);
     struct channel_call *call = channel_ask(agent->channels, &order, answers, &refusal);
     begun(request, call, refusal);
 }
@@ -172,8 +171,8 @@ void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *eff
 
 static void feed_given(struct handoff_request *request, const char *trouble)
 {
-    log_info("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", request->name, request->epoch,
-             trouble != NULL ? trouble : "");
+    g_message("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", request->name, request->epoch,
+              trouble != NULL ? trouble : "");
     agent_feed(request->agent, &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
                                                           .name = request->name,
                                                           .epoch = request->epoch,

@@ -1,5 +1,4 @@
 #include "agent/session/session.h"
-#include "agent/log.h"
 #include "agent/session/renewer.h"
 #include "agent/session/request_slot.h"
 #include "base/clock.h"
@@ -56,7 +55,7 @@ static void log_silence(struct session *session, const char *what, const char *s
     if (session->silence_logged_ms != 0 && now_ms - session->silence_logged_ms <= LOG_AGAIN_MS)
         return;
     session->silence_logged_ms = now_ms;
-    log_warning("%s failed server=%s why=%s", what, server, why);
+    g_warning("%s failed server=%s why=%s", what, server, why);
 }
 
 /* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
@@ -83,7 +82,7 @@ static void session_finish_leave(struct session *session)
 static void session_lost(struct session *session, const char *why)
 {
     if (session->id == 0) return;
-    log_info("the session is over node=%s why=%s", session->node, why);
+    g_message("the session is over node=%s why=%s", session->node, why);
     session->id = 0;
     renewer_stop(session->renewer);
     request_slot_cancel(&session->polling);
@@ -137,8 +136,8 @@ static void poll_after_old_answer(struct session *session, uint64_t index)
         request_slot_schedule(&session->polling, 0);
         return;
     }
-    log_info("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, index,
-             session->min_index);
+    g_message("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, index,
+              session->min_index);
     endpoints_failed(session->poll_servers);
     request_slot_schedule(&session->polling, POLL_PAUSE_MS);
 }
@@ -211,7 +210,7 @@ static void session_poll_is_late(void *data)
     struct session *session = data;
     const struct client_call *call = session->polling.call;
     if (call == NULL || client_call_status(call) != 0) return;
-    log_info("asking another server for assignments: the last one does not answer");
+    g_message("asking another server for assignments: the last one does not answer");
     ask_another(session);
 }
 
@@ -227,8 +226,8 @@ static void session_note_newest(struct session *session, uint64_t index)
         session->behind = index;
         return;
     }
-    log_info("asking another server for assignments known=%" PRIu64 " newest=%" PRIu64,
-             session->index, index);
+    g_message("asking another server for assignments known=%" PRIu64 " newest=%" PRIu64,
+              session->index, index);
     if (index > session->min_index) session->min_index = index;
     ask_another(session);
 }
@@ -380,8 +379,8 @@ static void take_registration(struct session *session, const Brood__AgentRegiste
     session->behind = 0;
     session->report_sequence = 0;
     session->silence_logged_ms = 0;
-    log_info("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
-             answer->session, answer->n_adopt, answer->n_kill);
+    g_message("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
+              answer->session, answer->n_adopt, answer->n_kill);
     session_take_servers(session, answer->servers, answer->n_servers);
     lease_configure(&session->lease, clock_boot_ms(), (uint64_t)answer->lease_ms,
                     (uint64_t)answer->kill_budget_ms);
@@ -401,7 +400,7 @@ static void log_conflict(struct session *session, const struct call_response *an
         return;
     g_autofree char *why = request_slot_describe_error(answer);
     session->conflict_logged_ms = now_ms;
-    log_warning("the name is refused node=%s why=%s", session->node, why);
+    g_warning("the name is refused node=%s why=%s", session->node, why);
 }
 
 static void on_registered(struct request_slot *slot, struct call_response *answer)
@@ -458,7 +457,7 @@ static void open_slots(struct session *session)
 static void leave_limit_passed(void *data)
 {
     struct session *session = data;
-    log_warning("the leave could not be reported node=%s", session->node);
+    g_warning("the leave could not be reported node=%s", session->node);
     session_finish_leave(session);
 }
 

@@ -3,6 +3,7 @@
 
 #include "agent/agent.h"
 #include "base/address.h"
+#include "base/log.h"
 #include "cli/command.h"
 #include "cli/config_file.h"
 #include "cli/libexec.h"
@@ -282,9 +283,11 @@ int agent_command(int argc, char **argv)
         return command_fail(EXIT_FAILED, "make %s: %s", option_data_dir, g_strerror(errno));
     global_options.server = option_servers;
     global_options.cacert = option_tls_ca;
+    log_start("agent");
     exit_code = node_join(option_name, option_data_dir, option_join_token_file);
     if (exit_code != EXIT_DONE) return exit_code;
     if (!make_warden_arguments(&arguments)) return EXIT_FAILED;
+    log_flush();
     execv(arguments[0], arguments);
     exit_code = command_fail(EXIT_FAILED, "start %s: %s", arguments[0], g_strerror(errno));
     g_strfreev(arguments);

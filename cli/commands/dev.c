@@ -3,6 +3,7 @@
  * One loop. Its events: a process of ours has ended (SIGCHLD), a unit is to be started again (its
  * timer), we are asked to end (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
 #include "base/folder.h"
+#include "base/log.h"
 #include "cli/command.h"
 #include "cli/dev_unit.h"
 #include <errno.h>
@@ -48,17 +49,6 @@ struct dev {
     bool hurried;
     int exit_code;
 };
-
-static void say(const char *format, ...) __attribute__((format(printf, 1, 2)));
-static void say(const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vprintf(format, arguments);
-    va_end(arguments);
-    putchar('\n');
-    fflush(stdout);
-}
 
 /* ---------------------------------------------------------------- ending */
 
@@ -114,7 +104,7 @@ static void dev_end(struct dev *dev, int exit_code)
         dev_move_on(dev);
         return;
     }
-    say("stopping   (once more kills what is left)");
+    g_message("stopping (once more kills what is left)");
     dev->exit_code = exit_code;
     dev->phase = PHASE_AGENTS_LEAVE;
     for (guint i = 0; i < dev->units->len; i++) {
@@ -150,7 +140,7 @@ static void on_restart(uv_timer_t *timer)
 {
     struct unit *unit = timer->data;
     unit_start(unit);
-    if (unit->pid != 0) say("%-10s started again, pid %d", unit->name, (int)unit->pid);
+    if (unit->pid != 0) g_message("%s started again, pid %d", unit->name, (int)unit->pid);
 }
 
 static char *end_text(int status)
@@ -184,7 +174,7 @@ static void unit_ended(struct unit *unit, int status)
             unit->pid = adopted;
             unit->started_ms = uv_now(&dev->loop);
             dev_process_guard(adopted);
-            say("%-10s %s; goes on as pid %d", unit->name, how, (int)adopted);
+            g_warning("%s %s; goes on as pid %d", unit->name, how, (int)adopted);
             return;
         }
     }
@@ -195,10 +185,10 @@ static void unit_ended(struct unit *unit, int status)
         print_log_end(unit);
         dev_end(dev, EXIT_FAILED);
     } else if (dev->settings.restarts) {
-        say("%-10s %s; is started again in a second", unit->name, how);
+        g_warning("%s %s; is started again in a second", unit->name, how);
         uv_timer_start(&unit->timer, on_restart, RESTART_MS, 0);
     } else {
-        say("%-10s %s; stays dead", unit->name, how);
+        g_warning("%s %s; stays dead", unit->name, how);
     }
 }
 
@@ -286,7 +276,7 @@ static void dev_await_leftovers(struct dev *dev)
                 : g_strdup_printf("%s/warden-n%u.pid", dev->settings.directory, unit->number);
         pid_t pid = dev_process_leftover(file, data);
         if (pid == 0) continue;
-        say("%-10s waits until pid %d of an earlier run has ended", unit->name, (int)pid);
+        g_message("%s waits until pid %d of an earlier run has ended", unit->name, (int)pid);
         kill(pid, SIGTERM);
         while (dev->phase == PHASE_UP && dev_process_leftover(file, data) == pid) {
             g_usleep(LEFTOVER_PAUSE_MS * 1000);
@@ -307,11 +297,12 @@ static void dev_start(struct dev *dev, const char *program)
         struct unit *unit = g_ptr_array_index(dev->units, i);
         unit_start(unit);
         if (unit->pid == 0) break;
-        say("%-10s pid %-8d http://127.0.0.1:%-6u log %s", unit->name, (int)unit->pid,
-            dev_http_port(settings, unit->kind, unit->number), unit->log);
+        printf("%-10s pid %-8d http://127.0.0.1:%-6u log %s\n", unit->name, (int)unit->pid,
+               dev_http_port(settings, unit->kind, unit->number), unit->log);
     }
     if (dev->phase == PHASE_UP)
-        say("dashboard  http://127.0.0.1:%u/   (ctrl-C stops it all)", settings->http_port);
+        printf("dashboard  http://127.0.0.1:%u/   (ctrl-C stops it all)\n", settings->http_port);
+    fflush(stdout);
 }
 
 static void dev_watch_signals(struct dev *dev)
@@ -347,6 +338,7 @@ static int dev_run(const struct dev_settings *settings, const char *program)
         uv_loop_close(&dev.loop);
         return command_fail(EXIT_FAILED, "%s", error->message);
     }
+    log_start("dev");
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     dev.units = g_ptr_array_new_with_free_func(unit_free);
     dev_watch_signals(&dev);
@@ -359,7 +351,7 @@ static int dev_run(const struct dev_settings *settings, const char *program)
     uv_loop_close(&dev.loop);
     g_ptr_array_unref(dev.units);
     close(lock);
-    say("stopped");
+    g_message("stopped");
     return dev.exit_code;
 }
 

@@ -1,6 +1,7 @@
 /* dns, template: names and groups for programs that know nothing of brood. Both run until they are
  * told to stop. */
 #include "base/fail_errno.h"
+#include "base/log.h"
 #include "base/new_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
@@ -101,11 +102,12 @@ int dns_command(int argc, char **argv)
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
     const char *listen = option_listen != NULL ? option_listen : LISTEN_DEFAULT;
+    log_start("dns");
     struct view_options servers = service_begin(api);
     servers.max_stale_ms = (uint64_t)max_stale_ms;
     struct dns_server *server = dns_server_open(servers, listen, ttl_ms, &error);
     if (server != NULL) {
-        g_printerr("brood: serving .brood on %s\n", listen);
+        g_message("serving .brood on %s", listen);
         brood_notify("READY=1");
         await(&is_stopping, FOR_EVER);
         dns_server_close(server);
@@ -156,7 +158,9 @@ static enum template_outcome render(struct writer *writer)
     g_string_truncate(writer->text, 0);
     enum template_outcome outcome =
         template_render(writer->parsed, &writer->source, writer->text, writer->notes);
-    if (!g_string_equal(noted, writer->notes)) fputs(writer->notes->str, stderr);
+    if (!g_string_equal(noted, writer->notes))
+        for (const char *at = writer->notes->str; *at != '\0'; at = strchr(at, '\n') + 1)
+            g_warning("%.*s", (int)strcspn(at, "\n"), at);
     return outcome;
 }
 
@@ -190,7 +194,7 @@ static bool write_if_changed(struct writer *writer, GError **error)
     }
     writer->must_tell = true;
     if (!new_file_keep(file, error)) return false;
-    g_printerr("brood: wrote %s\n", writer->path);
+    g_message("wrote %s", writer->path);
     return true;
 }
 
@@ -291,6 +295,7 @@ static int keep_writing(struct writer *writer)
 {
     g_autoptr(GString) failed = g_string_new(NULL); /* the text of the last failure */
     int64_t pause_ms = 0, retry_ms = 0;
+    log_start("template");
     writer->must_tell = true; /* an earlier run may have ended between writing and telling */
     while (!is_stopping) {
         g_autoptr(GError) error = NULL;
@@ -308,7 +313,7 @@ static int keep_writing(struct writer *writer)
             pause_ms = CLAMP(2 * pause_ms, RETRY_FIRST_MS, RETRY_MAX_MS);
             retry_ms = monotonic_ms() + pause_ms;
             g_string_assign(failed, writer->text->str);
-            g_printerr("brood: %s; trying again\n", error->message);
+            g_warning("%s; trying again", error->message);
             await(&is_stopping, writer->interval_ms);
         }
     }

@@ -1,6 +1,7 @@
 /* raft_node_open.c — how a node is opened and closed. */
 #include "controlplane/consensus/raft_node_internal.h"
 
+#include "base/log.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
@@ -226,6 +227,14 @@ static void node_noted_closed(struct raft *raft)
     node_of(raft)->raft_closed = true;
 }
 
+/* libraft calls this only if $LIBRAFT_TRACE is set. */
+static void log_raft_trace(struct raft_tracer *tracer, const char *file, int line, const char *text)
+{
+    (void)tracer;
+    g_autofree char *message = g_strdup_printf("libraft: %s:%d: %s", file, line, text);
+    log_write(LOG_LEVEL_DEBUG, message, strlen(message));
+}
+
 /* Initialises and starts libraft; on an error it has been closed again. */
 static bool node_start(struct raft_node *node, const struct raft_node_options *options,
                        struct raft_directory_mark *mark, GError **error)
@@ -233,6 +242,7 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
     struct raft_guard_hooks hooks = raft_node_guard_hooks(node);
     int status = raft_init(&node->raft, &node->io, fsm_raft(node->fsm), options->id, node->address);
     if (status != 0) return fail_raft(error, status, "open the log", node->io.errmsg);
+    node->raft.tracer->emit = log_raft_trace; /* its raft_io shares this tracer */
     node->guard = raft_guard_new(&node->raft, &node->io, &hooks);
     node_set(node, options);
     bool started = node_initialise(node, options, mark, error);
@@ -370,6 +380,7 @@ static void node_close_overdue(uv_timer_t *timer)
 {
     const struct raft_node *node = timer->data;
     g_warning("raft could not be closed within %d ms; the process ends as it is", CLOSE_LIMIT_MS);
+    log_flush();
     _exit(node->overdue_code);
 }
 

@@ -1,5 +1,4 @@
-/* audit.h — the lines that say who did what, and who was refused. A thread of its own writes them,
- * so that a slow journal holds up no request. Any thread. */
+/* audit.h — the log lines that say who did what, and who was refused. Any thread. */
 #ifndef BROOD_HTTP_AUTH_AUDIT_H
 #define BROOD_HTTP_AUTH_AUDIT_H
 
@@ -7,9 +6,8 @@
 #include "model/fault.h"
 
 struct audit;
-/* Writes to `descriptor`, which stays the caller's; -1: only counts. */
-struct audit *audit_open(int descriptor);
-/* Writes what is left, unless nobody reads it. */
+/* Without `logs` it only counts. */
+struct audit *audit_open(bool logs);
 void audit_close(struct audit *audit);
 
 struct audit_entry {

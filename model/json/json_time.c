@@ -1,5 +1,6 @@
 /* json_time.c — milliseconds since 1970 ↔ RFC 3339 in UTC, without the C library's time zones and
  * locks. */
+#include "base/utc.h"
 #include "model/json/json_internal.h"
 #include <glib.h>
 
@@ -7,28 +8,9 @@
 #define LAST_MS 253402300799999ull /* 9999-12-31T23:59:59.999Z, where RFC 3339 ends */
 #define JULIAN_1970 719163         /* 1970-01-01 as GDate counts days */
 
-static void put_digits(char *text, unsigned value, int count)
-{
-    for (int i = count - 1; i >= 0; i--) {
-        text[i] = (char)('0' + value % 10);
-        value /= 10;
-    }
-}
-
 void json_format_time(uint64_t at_ms, char text[25])
 {
-    at_ms = MIN(at_ms, LAST_MS);
-    GDate date = {0};
-    g_date_set_julian(&date, (guint32)(JULIAN_1970 + at_ms / DAY_MS));
-    unsigned ms = (unsigned)(at_ms % DAY_MS);
-    memcpy(text, "0000-00-00T00:00:00.000Z", 25);
-    put_digits(text, g_date_get_year(&date), 4);
-    put_digits(text + 5, g_date_get_month(&date), 2);
-    put_digits(text + 8, g_date_get_day(&date), 2);
-    put_digits(text + 11, ms / 3600000, 2);
-    put_digits(text + 14, ms / 60000 % 60, 2);
-    put_digits(text + 17, ms / 1000 % 60, 2);
-    put_digits(text + 20, ms % 1000, 3);
+    utc_format(MIN(at_ms, LAST_MS), text);
 }
 
 /* Reads `count` digits and then the character `after` (NUL: none is asked for), and moves on. */

@@ -3,7 +3,6 @@
  * with is whole JSON within its bound; nothing is left open.
  *
  * In an input the byte 1 stands for the id of the call, 2 for that of the question. */
-#include "agent/log.h"
 #include "agent/messages/channel.h"
 #include "model/json/json.h"
 #include "tests/fuzz/fuzz.h"
@@ -22,15 +21,10 @@ struct told {
     unsigned times;
 };
 
-/* One line each time: a million help nobody. */
-void log_info(const char *format, ...)
+/* Most inputs are worth a line in the log: a million help nobody. */
+static void ignore_line(const char *domain, GLogLevelFlags level, const char *text, void *data)
 {
-    (void)format;
-}
-
-void log_warning(const char *format, ...)
-{
-    (void)format;
+    (void)domain, (void)level, (void)text, (void)data;
 }
 
 static void check_value(struct json_text value)
@@ -122,6 +116,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int pair[2];
     uint64_t ids[2];
     if (channels == NULL) {
+        g_log_set_handler(G_LOG_DOMAIN, G_LOG_LEVEL_MESSAGE | G_LOG_LEVEL_WARNING, ignore_line,
+                          NULL);
         uv_loop_init(&loop);
         channels = channels_open(&loop);
     }

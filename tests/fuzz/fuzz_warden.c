@@ -180,8 +180,9 @@ void guardian_set_deadline(uint64_t deadline_ms)
     g_assert(deadline_ms != 0);
 }
 
-void log_line(const char *format, ...)
+void log_line(enum log_level level, const char *format, ...)
 {
+    (void)level;
     (void)format; /* a million lines help nobody */
 }
 

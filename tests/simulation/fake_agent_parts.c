@@ -1,13 +1,11 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
- * (output, HTTP, log), and agent/warden_link.h over the simulated kernel. */
-#include "agent/log.h"
+ * (output, HTTP), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
 #include "agent/session/stuck.h"
 #include "agent/stop_signal.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
 #include <signal.h>
-#include <stdarg.h>
 #include <string.h>
 
 static char nothing;
@@ -185,28 +183,6 @@ void child_checks_drain(struct child_checks *checks, const struct warden_identit
 {
     (void)checks;
     (void)identity;
-}
-
-static void log_one(const char *level, const char *format, va_list arguments)
-{
-    g_autofree char *text = g_strdup_vprintf(format, arguments);
-    trace("agent %s: %s", level, text);
-}
-
-void log_info(const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    log_one("info", format, arguments);
-    va_end(arguments);
-}
-
-void log_warning(const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    log_one("warning", format, arguments);
-    va_end(arguments);
 }
 
 /* ---- the thread that renews the lease: a process of the same machine */

@@ -157,8 +157,9 @@ void trace_note(enum trace_topic topic, const char *format, ...)
     (void)topic, (void)format;
 }
 
-void log_line(const char *format, ...)
+void log_line(enum log_level level, const char *format, ...)
 {
+    (void)level;
     char line[LOG_LINE_SIZE];
     va_list arguments;
     va_start(arguments, format);

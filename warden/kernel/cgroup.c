@@ -116,14 +116,14 @@ static bool kill_and_wait(const char *path, int watch, int interrupt)
 {
     char file[WARDEN_CGROUP_SIZE + 32];
     if (!cgroup_is_populated(watch)) return true;
-    log_line("processes of a former warden live in %s: killing them", path);
+    log_warning("processes of a former warden live in %s: killing them", path);
     snprintf(file, sizeof file, "%s/cgroup.kill", path);
-    if (!kernel_file_write(AT_FDCWD, file, "1")) log_line("kill %s: %s", path, log_why(errno));
+    if (!kernel_file_write(AT_FDCWD, file, "1")) log_warning("kill %s: %s", path, log_why(errno));
     while (cgroup_is_populated(watch)) {
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
         if (poll(polled, 2, CLEAR_COMPLAINT_MS) == 0)
-            log_line("waiting still for the processes in %s to die", path);
+            log_warning("waiting still for the processes in %s to die", path);
         if (polled[1].revents != 0) return false;
     }
     return true;
@@ -145,7 +145,7 @@ bool cgroup_clear(const char *path, int interrupt)
         removed = kernel_tree_remove(AT_FDCWD, path);
         int reason = errno;
         populated = cgroup_is_populated(watch);
-        if (!removed && !populated) log_line("remove %s: %s", path, log_why(reason));
+        if (!removed && !populated) log_warning("remove %s: %s", path, log_why(reason));
     }
     close(watch);
     return !interrupted;
@@ -177,7 +177,7 @@ static bool try_out(const char **what)
         *what = "start a process in";
         good = start_probe(directory);
         if (!good && errno == ECHILD) {
-            log_line("the kernel kills clones into a cgroup: processes enter theirs afterwards");
+            log_info("the kernel kills clones into a cgroup: processes enter theirs afterwards");
             spawn_enter_cgroup_late();
             good = start_probe(directory);
         }
@@ -203,8 +203,8 @@ void cgroup_open(void)
     if (mkdirat(base.directory, FENCED, 0755) != 0 && errno != EEXIST) goto weak;
     if (try_out(&what)) return;
 weak:
-    log_line("containment is weak (sessions, not cgroups): %s %s: %s", what,
-             base.path[0] == '\0' ? "cgroup v2" : base.path, log_why(errno));
+    log_warning("containment is weak (sessions, not cgroups): %s %s: %s", what,
+                base.path[0] == '\0' ? "cgroup v2" : base.path, log_why(errno));
     cgroup_close();
 }
 
@@ -214,7 +214,7 @@ void cgroup_close(void)
         unlinkat(base.directory, FENCED, AT_REMOVEDIR);
         close(base.directory);
         base.directory = -1;
-        if (rmdir(base.path) != 0) log_line("remove %s: %s", base.path, log_why(errno));
+        if (rmdir(base.path) != 0) log_warning("remove %s: %s", base.path, log_why(errno));
     }
     base.path[0] = '\0';
 }
@@ -261,7 +261,7 @@ bool cgroup_enable(const char *controller)
                    lists(offered, controller);
     if (enabled && !kernel_file_write(own, control, word)) {
         enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
-        if (!enabled) log_line("no %s controller below ours: %s", controller, log_why(errno));
+        if (!enabled) log_info("no %s controller below ours: %s", controller, log_why(errno));
     }
     close(own);
     return enabled && kernel_file_write(base.directory, control, word) &&
@@ -315,7 +315,7 @@ void cgroup_kill(const struct process *process)
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "/cgroup.kill");
     if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)
-        log_line("%s: kill its cgroup: %s", process->identity.name, log_why(errno));
+        log_warning("%s: kill its cgroup: %s", process->identity.name, log_why(errno));
 }
 
 bool cgroup_remove(const struct process *process)

@@ -34,15 +34,15 @@ static void open_cgroup1(enum warden_resource resource, const char *id)
     char proof[PLACE_SIZE];
     char *base = bases[resource];
     if (!cgroup_find_base(controllers[resource], id, base, BASE_SIZE)) return;
-    if (!kernel_tree_remove(AT_FDCWD, base)) log_line("clear %s: %s", base, log_why(errno));
+    if (!kernel_tree_remove(AT_FDCWD, base)) log_warning("clear %s: %s", base, log_why(errno));
     if (mkdir(base, 0755) != 0 && errno != EEXIST) {
-        log_line("no limit of %s by cgroups: make %s: %s", controllers[resource], base,
+        log_info("no limit of %s by cgroups: make %s: %s", controllers[resource], base,
                  log_why(errno));
         goto none;
     }
     snprintf(proof, sizeof proof, "%s/%s", base, proofs[resource]);
     if (access(proof, W_OK) == 0) return;
-    log_line("no limit of %s by cgroups: %s: %s", controllers[resource], proof, log_why(errno));
+    log_info("no limit of %s by cgroups: %s: %s", controllers[resource], proof, log_why(errno));
     rmdir(base);
 none:
     base[0] = '\0';
@@ -54,7 +54,7 @@ static void clear_former(const char *controller)
     char former[BASE_SIZE];
     files_load_path(controller, former, sizeof former);
     if (former[0] != '\0' && !kernel_tree_remove(AT_FDCWD, former))
-        log_line("clear %s: %s", former, log_why(errno));
+        log_warning("clear %s: %s", former, log_why(errno));
 }
 
 void limits_open(const char *id)
@@ -64,7 +64,7 @@ void limits_open(const char *id)
         has_cgroup2[i] = cgroup_enable(controllers[i]);
         if (!has_cgroup2[i]) open_cgroup1((enum warden_resource)i, id);
         if (!files_store_path(controllers[i], bases[i]))
-            log_line("store where the limits of %s are: %s", controllers[i], log_why(errno));
+            log_warning("store where the limits of %s are: %s", controllers[i], log_why(errno));
     }
 }
 
@@ -72,7 +72,7 @@ void limits_close(void)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         if (bases[i][0] != '\0' && !kernel_tree_remove(AT_FDCWD, bases[i]))
-            log_line("remove %s: %s", bases[i], log_why(errno));
+            log_warning("remove %s: %s", bases[i], log_why(errno));
         bases[i][0] = '\0';
         files_store_path(controllers[i], "");
     }
@@ -202,7 +202,8 @@ void limits_remove(struct process *process)
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         if (process->limits[i] != WARDEN_CGROUP1) continue;
         place_of(place, (enum warden_resource)i, &process->identity, "");
-        if (!kernel_tree_remove(AT_FDCWD, place)) log_line("remove %s: %s", place, log_why(errno));
+        if (!kernel_tree_remove(AT_FDCWD, place))
+            log_warning("remove %s: %s", place, log_why(errno));
     }
 }
 

@@ -16,6 +16,10 @@ tests_unit_base_test_base_SOURCES = \
 	tests/unit/base/test_shared_string.c
 tests_unit_base_test_base_LDADD = $(MODEL_LIBS) $(UV_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/base/test_log
+tests_unit_base_test_log_SOURCES = tests/unit/base/test_log.c
+tests_unit_base_test_log_LDADD = $(BASE_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/base/test_trace
 tests_unit_base_test_trace_SOURCES = tests/unit/base/test_trace.c
 tests_unit_base_test_trace_LDADD = $(BASE_LIBS) $(CHECK_LIBS)

@@ -1,4 +1,5 @@
 /* test_trace.c — the rings, and what processes of the test's own write on a signal. */
+#include "base/log.h"
 #include "base/trace.h"
 
 #include <assert.h>
@@ -86,9 +87,10 @@ static int run(void (*act)(void))
         dup2(ends[1], STDERR_FILENO);
         sigaction(SIGSEGV, &former, NULL);
         signal(SIGABRT, SIG_DFL);
-        trace_install("test", NULL);
+        log_start("test");
         trace_note(TRACE_CHILD, "web running");
         act();
+        log_flush();
         _exit(0);
     }
     close(ends[1]);
@@ -132,7 +134,8 @@ START_TEST(a_signal_writes_the_trace_and_a_crash_keeps_its_status)
 {
     ck_assert_int_eq(run(occasions[_i].act), occasions[_i].status);
     ck_assert_ptr_nonnull(strstr(output, occasions[_i].title));
-    ck_assert(g_str_has_suffix(output, " child web running\nend of trace\n"));
+    ck_assert(
+        g_regex_match_simple(" child web running\n\\S+ test info: end of trace\n$", output, 0, 0));
 }
 END_TEST
 

@@ -1,4 +1,5 @@
 /* The audit's lines, against a hostile client and a journal that does not read. */
+#include "base/log.h"
 #include "http/auth/audit.h"
 #include "tests/unit/http/suites.h"
 
@@ -13,26 +14,30 @@ START_TEST(a_client_cannot_forge_a_field_or_a_line)
     int ends[2];
     char text[256] = "";
     ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
-    struct audit *audit = audit_open(ends[1]);
+    dup2(ends[1], STDERR_FILENO);
+    log_start("server");
+    struct audit *audit = audit_open(true);
     audit_action(audit, &(struct audit_entry){&caller, "PUT", "/a\" by=b\n\033?c=d"}, "done", 7);
     audit_close(audit);
     ck_assert_int_gt(read(ends[0], text, sizeof text - 1), 0);
-    ck_assert_str_eq(text, "audit: by=local token=- from=::1 request_id=r outcome=done method=PUT "
-                           "path=\"/a%22 by=b%0A%1B\" index=7\n");
+    ck_assert_str_eq(
+        strchr(text, ' '),
+        " server info: audit: by=local token=- from=::1 request_id=r outcome=done method=PUT "
+        "path=\"/a%22 by=b%0A%1B\" index=7\n");
 }
 END_TEST
 
 START_TEST(a_journal_that_stalls_holds_up_no_request_no_other_message_and_no_exit)
 {
     int ends[2];
-    char message[4096] = "";
     ck_assert_int_eq(pipe2(ends, O_CLOEXEC), 0);
-    struct audit *audit = audit_open(ends[1]);
+    dup2(ends[1], STDERR_FILENO);
+    log_start("server");
+    struct audit *audit = audit_open(true);
     while (audit_get_counts(audit).dropped == 0)
         audit_action(audit, &(struct audit_entry){&caller, "PUT", "/a"}, "done", 7);
     audit_close(audit);
-    ck_assert_int_eq(fcntl(ends[1], F_SETFL, O_NONBLOCK), 0);
-    ck_assert_int_eq(write(ends[1], message, sizeof message), sizeof message);
+    ck_assert(log_write(LOG_LEVEL_WARNING, "other", 5));
 }
 END_TEST
 

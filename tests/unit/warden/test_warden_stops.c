@@ -60,8 +60,9 @@ void link_tell_fenced(void)
 {
 }
 
-void log_line(const char *format, ...)
+void log_line(enum log_level level, const char *format, ...)
 {
+    (void)level;
     (void)format;
 }
 

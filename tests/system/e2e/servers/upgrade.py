@@ -67,7 +67,7 @@ def wardens_said(cluster, word):
         line
         for log in logs
         for line in log.read_text().splitlines()
-        if line.startswith(f"brood-warden: {word}")
+        if " warden " in line and f": {word}" in line
     ]
 
 
