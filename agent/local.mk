@@ -55,7 +55,6 @@ agent_libagent_a_SOURCES = \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/session.c agent/session/session.h \
-	agent/session/stuck.c agent/session/stuck.h \
 	agent/session/waits.c agent/session/waits.h \
 	agent/start/account.c agent/start/account.h \
 	agent/start/data_directory.c agent/start/data_directory.h \

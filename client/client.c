@@ -2,9 +2,9 @@
 #include "base/origin.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
-#include "client/kept_sockets.h"
 #include <curl/curl.h>
 #include <linux/close_range.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -50,7 +50,7 @@ struct client_call {
 struct client {
     uv_loop_t *loop;
     CURLM *multi;
-    struct kept_sockets *sockets;
+    GHashTable *fd_of_ends, *ends_of_fd; /* open TLS connections: see connection_is_dead */
     struct tls_watch *tls;
     char *authorization; /* the whole header; NULL: none */
     uv_timer_t timer;    /* libcurl's own */
@@ -143,16 +143,24 @@ static void call_free(struct client_call *call)
 
 /* ---------------------------------------------------------------- callbacks of one transfer */
 
-/* Notes a new connection, and looks at a kept one. */
+/* Records a new connection, or checks whether the peer has closed one that libcurl is about to
+ * reuse. libcurl 7.88 with GnuTLS does not check, and a write sent there would have an unknown
+ * outcome. libcurl identifies the connection only by its two ends, hence the tables. */
 static bool connection_is_dead(struct client_call *call, const char *address, int port,
                                int local_port)
 {
+    struct client *client = call->client;
     g_autofree char *ends = g_strdup_printf("%s %d %d", address, port, local_port);
     int fd = call->opened_fds[strchr(address, ':') != NULL];
     call->opened_fds[0] = call->opened_fds[1] = -1;
-    if (fd < 0) return kept_sockets_is_dead(call->client->sockets, ends);
-    kept_sockets_add(call->client->sockets, ends, fd);
-    return false;
+    if (fd >= 0) {
+        g_hash_table_insert(client->fd_of_ends, g_strdup(ends), GINT_TO_POINTER(fd));
+        g_hash_table_insert(client->ends_of_fd, GINT_TO_POINTER(fd), g_strdup(ends));
+        return false;
+    }
+    void *reused = NULL;
+    return g_hash_table_lookup_extended(client->fd_of_ends, ends, NULL, &reused) &&
+           poll(&(struct pollfd){.fd = GPOINTER_TO_INT(reused), .events = POLLRDHUP}, 1, 0) > 0;
 }
 
 /* Called when the request is about to be sent on a connection. libcurl resends a request by itself
@@ -224,6 +232,15 @@ static int on_new_socket(void *data, curl_socket_t fd, curlsocktype purpose)
     return CURL_SOCKOPT_OK;
 }
 
+static int close_socket(void *data, curl_socket_t fd)
+{
+    struct client *client = data;
+    const char *ends = g_hash_table_lookup(client->ends_of_fd, GINT_TO_POINTER(fd));
+    if (ends != NULL) g_hash_table_remove(client->fd_of_ends, ends);
+    g_hash_table_remove(client->ends_of_fd, GINT_TO_POINTER(fd));
+    return close(fd);
+}
+
 /* ---------------------------------------------------------------- libcurl on the loop */
 
 static void client_handle_closed(struct client *client)
@@ -234,7 +251,8 @@ static void client_handle_closed(struct client *client)
     void *data = client->closed_data;
     g_ptr_array_unref(client->spare);
     g_free(client->authorization);
-    kept_sockets_free(client->sockets);
+    g_hash_table_unref(client->fd_of_ends);
+    g_hash_table_unref(client->ends_of_fd);
     g_free(client);
     if (closed != NULL) closed(data);
 }
@@ -405,7 +423,8 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     struct client *client = g_new0(struct client, 1);
     client->loop = loop;
     client->multi = multi;
-    client->sockets = kept_sockets_new();
+    client->fd_of_ends = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    client->ends_of_fd = g_hash_table_new_full(NULL, NULL, NULL, g_free);
     client->spare = g_ptr_array_new_with_free_func((GDestroyNotify)curl_easy_cleanup);
     g_queue_init(&client->calls);
     g_queue_init(&client->work);
@@ -546,8 +565,8 @@ struct client_call *client_send(struct client *client, const struct client_reque
     if (call->https) {
         curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, on_new_socket);
         curl_easy_setopt(easy, CURLOPT_SOCKOPTDATA, call);
-        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, kept_sockets_close);
-        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, client->sockets);
+        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
+        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, client);
     }
     curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, on_request);
     curl_easy_setopt(easy, CURLOPT_PREREQDATA, call);

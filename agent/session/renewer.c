@@ -2,7 +2,6 @@
 #include "agent/decide/pulse.h"
 #include "agent/loop_thread.h"
 #include "agent/session/request_slot.h"
-#include "agent/session/stuck.h"
 #include "agent/session/waits.h"
 #include "agent/warden_link.h"
 #include "base/clock.h"
@@ -175,7 +174,7 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     uv_async_send(&renewer->heard);
     request->has_stalled_ms = silent_ms >= TOLD_MS;
     request->stalled_ms = (int64_t)silent_ms;
-    if (has_stopped && !process_is_stuck()) warden_tell_hanging(renewer->socket);
+    if (has_stopped && !waits_any_uninterruptible()) warden_tell_hanging(renewer->socket);
 }
 
 static void send_renewal(struct request_slot *slot)

@@ -1,6 +1,7 @@
 #include "agent/session/waits.h"
 #include "base/clock.h"
 #include <glib.h>
+#include <string.h>
 
 #define WAITS_MAX 64
 
@@ -51,4 +52,22 @@ uint64_t waits_longest(char text[static WAITS_TEXT_SIZE])
     g_mutex_unlock(&mutex);
     uint64_t now_ms = clock_boot_ms();
     return since_ms < now_ms ? now_ms - since_ms : 0;
+}
+
+/* The state follows the name, which is in parentheses and may contain any character. */
+static bool thread_is_uninterruptible(const char *thread)
+{
+    g_autofree char *path = g_build_filename("/proc/self/task", thread, "stat", NULL);
+    g_autofree char *text = NULL;
+    if (!g_file_get_contents(path, &text, NULL, NULL)) return false;
+    return g_str_has_prefix(strrchr(text, ')'), ") D");
+}
+
+bool waits_any_uninterruptible(void)
+{
+    g_autoptr(GDir) threads = g_dir_open("/proc/self/task", 0, NULL);
+    const char *thread;
+    while (threads != NULL && (thread = g_dir_read_name(threads)) != NULL)
+        if (thread_is_uninterruptible(thread)) return true;
+    return threads == NULL;
 }

@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_SESSION_WAITS_H
 #define BROOD_AGENT_SESSION_WAITS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -14,5 +15,9 @@ unsigned waits_begin(const char *what, ...) __attribute__((format(printf, 1, 2))
 void waits_end(unsigned number);
 /* How long the longest one has lasted, and what it is; 0 and "" when nothing is waited for. */
 uint64_t waits_longest(char text[static WAITS_TEXT_SIZE]);
+
+/* Whether a thread of this process is in uninterruptible sleep, as on a stalled disk. SIGKILL would
+ * then not end the process, and no new agent could replace it. Reads /proc. */
+bool waits_any_uninterruptible(void);
 
 #endif

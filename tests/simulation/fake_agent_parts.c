@@ -1,7 +1,6 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
  * (output, HTTP), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
-#include "agent/session/stuck.h"
 #include "agent/stop_signal.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
@@ -220,7 +219,9 @@ void loop_thread_join(struct loop_thread *thread)
     g_free(thread);
 }
 
-bool process_is_stuck(void)
+/* The real one would inspect the simulator's own threads. */
+bool __wrap_waits_any_uninterruptible(void);
+bool __wrap_waits_any_uninterruptible(void)
 {
     return false;
 }

@@ -31,7 +31,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
-tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new
+tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible
 # Two shortcuts, for speed. Sanitizers are to see every allocation, and every argument of a trace.
 if !SANITIZERS
 tests_simulation_simulate_SOURCES += tests/simulation/allocator.c
