@@ -28,18 +28,9 @@ bool json_file_write(const char *folder, const char *name, const ProtobufCMessag
                      GError **error)
 {
     size_t size;
-    g_autofree char *whole = json_encode_text(message, &size);
-    /* An older release may refuse a field that it does not know, even if it is null. */
-    cJSON *object = cJSON_ParseWithLength(whole, size);
-    g_assert(object != NULL);
-    for (cJSON *field = object->child, *next; field != NULL; field = next) {
-        next = field->next;
-        if (cJSON_IsNull(field)) cJSON_Delete(cJSON_DetachItemViaPointer(object, field));
-    }
-    g_autofree char *text = cJSON_PrintUnformatted(object);
-    cJSON_Delete(object);
+    g_autofree char *text = json_encode_text(message, &size);
     g_autofree char *path = g_build_filename(folder, name, NULL);
-    return new_file_replace(path, text, strlen(text), error);
+    return new_file_replace(path, text, size, error);
 }
 
 /* NULL leaves it as it is. */

@@ -60,8 +60,8 @@ bool identity_file_begin(const struct server_identity_options *options, GError *
 bool identity_file_readdress(const char *data_dir, const char *raft, const char *http,
                              GError **error);
 
-/* A message as JSON in `folder`/`name`, without its unset fields; readmission keeps its record so
- * too. A missing file is no error: `*message` is NULL then. */
+/* Read and write a message as JSON in `folder`/`name`; readmission uses them for its record too. A
+ * missing file is no error: `*message` is NULL then. */
 bool json_file_read(const char *folder, const char *name, const ProtobufCMessageDescriptor *type,
                     void **message, GError **error);
 bool json_file_write(const char *folder, const char *name, const ProtobufCMessage *message,
