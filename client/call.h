@@ -36,7 +36,8 @@ struct call_response {
 
     /* From the headers, even if the connection broke after them. */
     uint64_t index;           /* X-Brood-Index; 0: absent */
-    uint64_t last_contact_ms; /* X-Brood-Last-Contact-Ms: since the server heard from its leader */
+    uint64_t last_contact_ms; /* X-Brood-Last-Contact-Ms: time since the server's last contact with
+                                 its leader */
     bool leaderless;          /* X-Brood-Leader is empty */
     bool begun;               /* a server sent X-Brood-Index with a status below 400 */
 };

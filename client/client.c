@@ -14,13 +14,13 @@
 #define CONNECTIONS_KEPT 256
 #define HANDLES_KEPT 64 /* easy handles without work, so that a request allocates little */
 
-/* libcurl must not be entered from its own callbacks. So what callers ask for in there is noted
- * down (`state`, `resume_wanted`, `work`), and client_settle carries it out as soon as libcurl has
- * returned; `inside` tells the two situations apart. */
+/* libcurl must not be entered from its own callbacks. Requests made there are therefore recorded
+ * (`state`, `resume_wanted`, `work`), and client_settle carries them out as soon as libcurl has
+ * returned. `inside` is nonzero while libcurl is running. */
 enum call_state {
     CALL_QUEUED,  /* to be given to libcurl */
     CALL_RUNNING, /* libcurl has it */
-    CALL_DEAD,    /* `done` has been called; to be taken back from libcurl, and freed */
+    CALL_DEAD,    /* `done` has been called; to be removed from libcurl and freed */
 };
 
 struct client_call {
@@ -56,7 +56,7 @@ struct client {
     uv_timer_t timer;    /* libcurl's own */
     uv_idle_t soon;      /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
     GQueue calls;
-    GQueue work;      /* calls that client_settle has to look at */
+    GQueue work;      /* calls that client_settle must process */
     GPtrArray *spare; /* CURL handles */
     unsigned inside;
     unsigned handles; /* of libuv, not yet closed */
@@ -94,12 +94,12 @@ static void call_finish(struct client_call *call, enum client_outcome outcome, c
     guint8 zero = 0;
     guint size = call->body->len;
     g_byte_array_append(call->body, &zero, 1);
-    struct client_response answer = {.outcome = outcome,
-                                     .status = outcome == CLIENT_RESPONDED ? call->status : 0,
-                                     .body = (const char *)call->body->data,
-                                     .size = size,
-                                     .error = outcome == CLIENT_RESPONDED ? "" : error};
-    call->request.done(&answer, call->request.data);
+    struct client_response response = {.outcome = outcome,
+                                       .status = outcome == CLIENT_RESPONDED ? call->status : 0,
+                                       .body = (const char *)call->body->data,
+                                       .size = size,
+                                       .error = outcome == CLIENT_RESPONDED ? "" : error};
+    call->request.done(&response, call->request.data);
 }
 
 static void call_finish_with(struct client_call *call, CURLcode code)
@@ -200,9 +200,9 @@ static size_t on_body_part(char *bytes, size_t one, size_t count, void *data)
     size_t size = one * count;
     if (call->state == CALL_DEAD) return 0;
     if (call->request.on_body != NULL) {
-        bool taken = call->request.on_body(call, bytes, size, call->request.data);
+        bool consumed = call->request.on_body(call, bytes, size, call->request.data);
         if (call->state == CALL_DEAD) return 0;
-        return taken ? size : CURL_WRITEFUNC_PAUSE;
+        return consumed ? size : CURL_WRITEFUNC_PAUSE;
     }
     if (size > call->request.body_size_max - call->body->len) {
         call->too_large = true;
@@ -217,7 +217,7 @@ static size_t read_file_part(char *bytes, size_t one, size_t count, void *data)
     struct client_call *call = data;
     ssize_t size = pread(call->file, bytes, one * count, call->file_offset);
     if (size <= 0)
-        return CURL_READFUNC_ABORT; /* it has shrunk: libcurl asks for no more than its size */
+        return CURL_READFUNC_ABORT; /* the file has shrunk: libcurl never reads beyond its size */
     call->file_offset += size;
     return (size_t)size;
 }
@@ -353,7 +353,7 @@ static int set_watch(CURL *easy, curl_socket_t fd, int what, void *data, void *s
     return 0;
 }
 
-/* ---------------------------------------------------------------- carrying out what was asked */
+/* ---------------------------------------------------------------- deferred work */
 
 static void client_close_parts(struct client *client)
 {
@@ -381,7 +381,7 @@ static void call_settle(struct client_call *call)
     }
 }
 
-/* Runs until nothing is left to be carried out: each step may call back, and more be asked. */
+/* Runs until no work is left. Each step may invoke callbacks, which may add more. */
 static void client_settle(struct client *client)
 {
     if (client->inside > 0 || client->closed_parts) return;

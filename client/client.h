@@ -15,11 +15,11 @@ struct client;
 struct client_call;
 struct client *client_open(uv_loop_t *loop, GError **error);
 /* Cancels all calls (their `done` gets CLIENT_CANCELLED) and closes the handles. Once they are
- * closed, the loop frees the client and calls `closed(data)`. Takes NULL. */
+ * closed, the loop frees the client and calls `closed(data)`. Accepts NULL. */
 void client_close(struct client *client, void (*closed)(void *data), void *data);
 
-/* Makes it a client of the cluster: later requests use the credentials that are then in force, as
- * curl_tls_set says. Borrows `watch`; NULL: none, as at first. */
+/* Later requests use the cluster credentials that are current at that time (see curl_tls_set).
+ * Borrows `watch`; NULL, the default: no credentials. */
 void client_set_tls(struct client *client, struct tls_watch *watch);
 /* With more than `count` connections, one is closed when its request ends. At first 256. */
 void client_keep_connections(struct client *client, unsigned count);
@@ -29,7 +29,7 @@ void client_set_token(struct client *client, const char *token);
 const char *client_scheme(const struct client *client);
 
 enum client_outcome {
-    CLIENT_RESPONDED,   /* a whole HTTP answer, of any status */
+    CLIENT_RESPONDED,   /* a complete HTTP response, of any status */
     CLIENT_UNREACHABLE, /* nothing was sent: refused, no route, unknown host, not trusted */
     CLIENT_BROKEN, /* the connection broke, or time ran out, after something may have been sent: the
                       outcome is unknown */
@@ -59,24 +59,24 @@ struct client_request {
     size_t body_size;
     const struct client_file *file; /* of a PUT, in place of `body`; may be NULL */
     uint64_t connect_timeout_ms;    /* 0: 2000 */
-    uint64_t timeout_ms;            /* of the whole exchange; 0: none */
-    size_t body_size_max;           /* a longer answer counts as broken; 0: 64 MiB */
+    uint64_t timeout_ms;            /* for the request and its response; 0: none */
+    size_t body_size_max;           /* a longer response counts as broken; 0: 64 MiB */
     void *data;
-    /* Streaming (may be NULL): called for each header line of the answer ("Name: value", no line
-     * end), and for each part of the body as it comes, which is then not kept for `done`. `on_body`
-     * returning false pauses the transfer until client_resume (the part counts as not taken, and
-     * comes again). */
+    /* Streaming (may be NULL): called for each header line of the response ("Name: value", no line
+     * end), and for each part of the body as it arrives, which is then not kept for `done`. If
+     * `on_body` returns false, the transfer pauses until client_resume, and that part is delivered
+     * again. */
     void (*on_header)(struct client_call *call, const char *line, void *data);
     bool (*on_body)(struct client_call *call, const char *bytes, size_t size, void *data);
-    /* Exactly once, from the loop; never from inside client_send. The answer is valid during the
-     * call. */
-    void (*done)(const struct client_response *answer, void *data);
+    /* Called exactly once, from the loop; never from inside client_send. The response is valid
+     * during the call. */
+    void (*done)(const struct client_response *response, void *data);
 };
 
 /* Starts a request; everything that it points at is copied. The handle is valid until `done` has
  * been called. */
 struct client_call *client_send(struct client *client, const struct client_request *request);
-/* The answer's status, once a header has come; 0 before. */
+/* The status of the response once a header has arrived; 0 before. */
 unsigned client_call_status(const struct client_call *call);
 void client_resume(struct client_call *call);
 /* `done` is called with CLIENT_CANCELLED before this returns. */

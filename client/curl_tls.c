@@ -5,8 +5,8 @@ void curl_tls_set(CURL *easy, const struct tls_credentials *credentials, const c
     curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     if (credentials == NULL) return;
     curl_easy_setopt(easy, CURLOPT_CAINFO, credentials->authority.copy_path);
-    /* No directory. The default one would be trusted as well, and libcurl 8.22 takes NULL for it.
-     */
+    /* No directory: the default one would be trusted as well, and libcurl 8.22 treats NULL as the
+     * default. */
     curl_easy_setopt(easy, CURLOPT_CAPATH, "/dev/null");
     curl_easy_setopt(easy, CURLOPT_SSLCERT, credentials->certificate.copy_path);
     curl_easy_setopt(easy, CURLOPT_SSLKEY, credentials->key.copy_path);

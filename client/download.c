@@ -10,10 +10,10 @@
 #include <fcntl.h>
 #include <string.h>
 
-#define FRUITLESS_ROUNDS 3 /* in a row, over all sources */
-#define PAUSE_MS 250       /* between two rounds */
-#define SILENCE_S 30L
-#define CLUSTER_SILENCE_S 5L /* another server has the file too */
+#define ROUNDS_WITHOUT_PROGRESS 3 /* in a row, over all sources */
+#define PAUSE_MS 250              /* between two rounds */
+#define STALL_TIMEOUT_S 30L
+#define CLUSTER_STALL_TIMEOUT_S 5L /* another server has the file too */
 #define REDIRECTS 10L
 #define BUFFER_BYTES (256L * 1024)
 
@@ -22,7 +22,7 @@ struct transfer {
     struct summed_file *file;
     uint64_t deadline_ms;
     uint64_t furthest; /* that any attempt came */
-    bool hopeful;      /* this round came further, or a server only asks for patience */
+    bool progressed;   /* this round made progress, or a server of the cluster only throttled it */
     GError *error;     /* of the attempt under way */
 };
 
@@ -37,7 +37,7 @@ static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
                               one * count + transfer->download->reserve_bytes)) {
         g_set_error_literal(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_NOSPC, g_strerror(ENOSPC));
     } else if (summed_file_append(transfer->file, bytes, one * count, &transfer->error)) {
-        transfer->hopeful |= size > transfer->furthest;
+        transfer->progressed |= size > transfer->furthest;
         transfer->furthest = MAX(transfer->furthest, size);
         return one * count;
     }
@@ -58,14 +58,15 @@ static int on_progress(void *transfer, curl_off_t size, curl_off_t got, curl_off
 
 static CURL *easy_for(struct transfer *transfer, const char *url)
 {
-    long silence_s = transfer->download->cluster != NULL ? CLUSTER_SILENCE_S : SILENCE_S;
+    long stall_timeout_s =
+        transfer->download->cluster != NULL ? CLUSTER_STALL_TIMEOUT_S : STALL_TIMEOUT_S;
     CURL *easy = curl_easy_init();
     g_assert(easy != NULL);
     easy_set_common(easy, url);
     curl_easy_setopt(easy, CURLOPT_FAILONERROR, 1L);
-    curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT, silence_s);
+    curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT, stall_timeout_s);
     curl_easy_setopt(easy, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    curl_easy_setopt(easy, CURLOPT_LOW_SPEED_TIME, silence_s);
+    curl_easy_setopt(easy, CURLOPT_LOW_SPEED_TIME, stall_timeout_s);
     curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, BUFFER_BYTES);
     curl_easy_setopt(easy, CURLOPT_RESUME_FROM_LARGE, (curl_off_t)summed_file_size(transfer->file));
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_bytes);
@@ -100,20 +101,20 @@ static CURLcode perform(struct transfer *transfer, const char *url, long *status
     return code;
 }
 
-static bool is_whole(struct transfer *transfer)
+static bool is_complete(struct transfer *transfer)
 {
     return strcmp(summed_file_sum(transfer->file), transfer->download->sum) == 0;
 }
 
-/* Returns NULL once the file is whole. The texts have no times or counts: the same trouble must
- * read the same, or each attempt would be news for the log. */
+/* Returns NULL once the file is complete. Error messages contain no times or counts, so that the
+ * log can recognise a repeated error. */
 static GError *try_source(struct transfer *transfer, const char *url)
 {
     bool resumes = summed_file_size(transfer->file) > 0;
     long status = 0;
     CURLcode code = perform(transfer, url, &status);
     GError *error = g_steal_pointer(&transfer->error);
-    if (error != NULL || is_whole(transfer)) return error;
+    if (error != NULL || is_complete(transfer)) return error;
     if (code == CURLE_OK || (resumes && (code == CURLE_RANGE_ERROR || status == 416))) {
         g_autofree char *found = g_strdup(summed_file_sum(transfer->file));
         if (!summed_file_reset(transfer->file, &error)) return error;
@@ -126,9 +127,9 @@ static GError *try_source(struct transfer *transfer, const char *url)
                                    is_over(transfer) ? "it took too long"
                                                      : curl_easy_strerror(code));
     }
-    transfer->hopeful |= status == 429 && transfer->download->cluster != NULL;
-    bool passes = status >= 500 || status == 408 || status == 429;
-    return g_error_new(G_FILE_ERROR, passes ? G_FILE_ERROR_AGAIN : G_FILE_ERROR_INVAL,
+    transfer->progressed |= status == 429 && transfer->download->cluster != NULL;
+    bool transient = status >= 500 || status == 408 || status == 429;
+    return g_error_new(G_FILE_ERROR, transient ? G_FILE_ERROR_AGAIN : G_FILE_ERROR_INVAL,
                        "HTTP status %ld", status);
 }
 
@@ -148,14 +149,14 @@ static GError *try_sources(struct transfer *transfer)
     return g_steal_pointer(&kept);
 }
 
-static bool complete(struct transfer *transfer, GError **error)
+static bool fetch_rest(struct transfer *transfer, GError **error)
 {
-    for (unsigned fruitless = 0;; g_usleep(PAUSE_MS * 1000)) {
-        transfer->hopeful = false;
+    for (unsigned stalled_rounds = 0;; g_usleep(PAUSE_MS * 1000)) {
+        transfer->progressed = false;
         g_autoptr(GError) failure = try_sources(transfer);
         if (failure == NULL) return true;
-        fruitless = transfer->hopeful ? 0 : fruitless + 1;
-        if (failure->code != G_FILE_ERROR_AGAIN || fruitless == FRUITLESS_ROUNDS ||
+        stalled_rounds = transfer->progressed ? 0 : stalled_rounds + 1;
+        if (failure->code != G_FILE_ERROR_AGAIN || stalled_rounds == ROUNDS_WITHOUT_PROGRESS ||
             is_over(transfer)) {
             g_propagate_error(error, g_steal_pointer(&failure));
             return false;
@@ -170,7 +171,7 @@ bool download_run(const struct download *download, GError **error)
     struct transfer transfer = {
         .download = download, .file = file, .deadline_ms = clock_boot_ms() + download->limit_ms};
     bool done =
-        (is_whole(&transfer) || complete(&transfer, error)) && summed_file_sync(file, error);
+        (is_complete(&transfer) || fetch_rest(&transfer, error)) && summed_file_sync(file, error);
     summed_file_close(file);
     return done;
 }

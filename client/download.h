@@ -17,11 +17,12 @@ struct download_credentials {
 
 struct download {
     char *const *urls; /* of the same file, tried in turn; NULL-terminated */
-    /* For the cluster's own servers, which are asked directly and may not redirect. NULL for all
-     * others: they get no credentials, through the environment's proxy if there is one. */
+    /* For the cluster's own servers, which are contacted directly and may not redirect. NULL for
+     * all others: they get no credentials, and are reached through the environment's proxy if there
+     * is one. */
     const struct download_credentials *cluster;
     const char *sum;
-    const char *path;             /* what it holds already is taken for the file's beginning */
+    const char *path;             /* existing content is treated as the beginning of the file */
     uint64_t size_max;            /* of the file, in bytes */
     uint64_t reserve_bytes;       /* that must stay free on the disk */
     uint64_t limit_ms;            /* of all attempts together */

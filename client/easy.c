@@ -15,7 +15,7 @@ void easy_set_common(CURL *easy, const char *url)
     curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-    /* Otherwise libcurl 7.88 blocks the loop until the resolver answers, when a request ends during
+    /* Otherwise libcurl 7.88 blocks the loop until the resolver returns, when a request ends during
      * its DNS lookup. */
     curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
     curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);

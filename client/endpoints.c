@@ -10,13 +10,13 @@
 
 struct endpoints {
     GPtrArray *urls;    /* "http://host:port"; no duplicates; never empty */
-    GPtrArray *given;   /* the initial list, tried again when no server answers */
+    GPtrArray *given;   /* the initial list, tried again when no server responds */
     const char *scheme; /* with its "://" */
     guint current;
     char *who;           /* the key of endpoints_spread, or NULL */
-    guint failed_in_row; /* since the last answer */
+    guint failed_in_row; /* since the last success */
     uint64_t wait_ms;    /* before the next round; 0: no round has failed */
-    char *tried;         /* a leader that was followed and has not answered, or NULL */
+    char *tried;         /* a leader that was followed and has not responded, or NULL */
     guint named;         /* how often it has been named since */
 };
 

@@ -1,5 +1,5 @@
-/* endpoints.h — which server to ask next, and when. Pure.
- * One address is current for as long as it answers; a failure moves on to the next. After a whole
+/* endpoints.h — which server to try next, and when. Pure.
+ * One address is current for as long as it responds; a failure moves on to the next. After a whole
  * round of failures the back-off grows from 100 ms to 2 s, and the initial addresses are tried
  * again too, because all servers may have been replaced at once. */
 #ifndef BROOD_CLIENT_ENDPOINTS_H
@@ -26,15 +26,15 @@ const char *endpoints_current(const struct endpoints *endpoints);
 const char *endpoints_second(const struct endpoints *endpoints);
 /* All of them with `path` appended, the current one first. For g_strfreev. */
 char **endpoints_urls(const struct endpoints *endpoints, const char *path);
-/* The current one failed (or said that there is no leader): the next is current. Returns how long
- * to wait before asking it. */
+/* The current server failed or has no leader: makes the next one current. Returns how many
+ * milliseconds to wait before trying it. */
 uint64_t endpoints_failed(struct endpoints *endpoints);
 void endpoints_succeeded(struct endpoints *endpoints);
 /* Makes `url` (from endpoints_current) current, if it is in the list. */
 void endpoints_select(struct endpoints *endpoints, const char *url);
-/* The current one has answered, and names `leader` ("host:port"; may be NULL). If that is in the
- * list it becomes current, and the one that answered comes next. A leader that did not answer this
- * client itself is tried again only at every ENDPOINTS_FOLLOW_AGAIN-th call. */
+/* The current server has responded and named `leader` ("host:port"; may be NULL). If that is in the
+ * list it becomes current, and the one that responded comes next. A leader that this client could
+ * not reach is tried again only at every ENDPOINTS_FOLLOW_AGAIN-th call. */
 #define ENDPOINTS_FOLLOW_AGAIN 30
 void endpoints_follow(struct endpoints *endpoints, const char *leader);
 /* Appends the servers of `cluster`, the response of `source` (a URL from endpoints_current) to

@@ -28,27 +28,27 @@ struct connection {
     struct dns_server *server;
     GList link;
     uint64_t active_ms; /* its last whole query */
-    unsigned owed;      /* answers that wait, or are being written */
+    unsigned pending;   /* responses that are waiting or being written */
     bool ended;         /* the client sends no more */
     size_t size;
     uint8_t bytes[LENGTH_BYTES + DNS_QUERY_BYTES_MAX];
 };
 
-/* Where an answer goes. */
-struct asker {
+/* Where a response goes. */
+struct origin {
     struct connection *connection; /* NULL: by UDP to `address` */
     struct sockaddr_in6 address;   /* or a sockaddr_in */
 };
 
 /* A query about members that are being fetched. */
 struct waiting {
-    struct asker asker;
+    struct origin origin;
     uint64_t until_ms;
     size_t size;
     uint8_t bytes[];
 };
 
-/* ---------------------------------------------------------------- answers */
+/* ---------------------------------------------------------------- responses */
 
 static bool is_closed(const struct connection *connection)
 {
@@ -71,7 +71,8 @@ static void on_written(uv_write_t *write, int status)
 {
     struct connection *connection = write->handle->data;
     g_free(write);
-    if ((--connection->owed == 0 && connection->ended) || status != 0) connection_close(connection);
+    if ((--connection->pending == 0 && connection->ended) || status != 0)
+        connection_close(connection);
 }
 
 static void connection_send(struct connection *connection, const void *bytes, size_t size)
@@ -84,7 +85,7 @@ static void connection_send(struct connection *connection, const void *bytes, si
     memcpy(message.base + LENGTH_BYTES, bytes, size);
     if (!is_closed(connection) && uv_stream_get_write_queue_size(stream) <= UNSENT_BYTES_MAX &&
         uv_write(write, stream, &message, 1, on_written) == 0) {
-        connection->owed++;
+        connection->pending++;
     } else {
         g_free(write);
         connection_close(connection);
@@ -92,49 +93,50 @@ static void connection_send(struct connection *connection, const void *bytes, si
 }
 
 /* False: the query has to wait. */
-static bool try_answer(struct dns_server *server, const struct asker *asker, const uint8_t *bytes,
-                       size_t size, bool may_wait)
+static bool try_respond(struct dns_server *server, const struct origin *origin,
+                        const uint8_t *bytes, size_t size, bool may_wait)
 {
     int64_t ttl_ms = server->ttl_ms >= 0 ? server->ttl_ms : view_lease_ms(server->view);
     const struct dns_query query = {.bytes = bytes,
                                     .size = size,
-                                    .over_tcp = asker->connection != NULL,
+                                    .over_tcp = origin->connection != NULL,
                                     .may_wait = may_wait,
                                     .ttl_s = (uint32_t)MIN(ttl_ms / 1000, INT32_MAX),
                                     .turn = g_random_int()};
     const struct members_source source = view_source(server->view);
-    g_autoptr(GBytes) answer = NULL;
-    enum dns_outcome outcome = dns_answer(&query, &source, &answer);
+    g_autoptr(GBytes) response = NULL;
+    enum dns_outcome outcome = dns_answer(&query, &source, &response);
     if (outcome != DNS_ANSWERED) return outcome == DNS_IGNORED;
     uv_buf_t packet;
-    packet.base = (char *)g_bytes_get_data(answer, &packet.len);
-    /* A datagram that finds no room is lost, and its client asks again. */
-    if (query.over_tcp) connection_send(asker->connection, packet.base, packet.len);
-    else uv_udp_try_send(&server->udp, &packet, 1, (const struct sockaddr *)&asker->address);
+    packet.base = (char *)g_bytes_get_data(response, &packet.len);
+    /* If the socket's buffer is full the datagram is dropped, and the client retries. */
+    if (query.over_tcp) connection_send(origin->connection, packet.base, packet.len);
+    else uv_udp_try_send(&server->udp, &packet, 1, (const struct sockaddr *)&origin->address);
     return true;
 }
 
-static void take_query(struct dns_server *server, const struct asker *asker, const uint8_t *bytes,
-                       size_t size)
+static void handle_query(struct dns_server *server, const struct origin *origin,
+                         const uint8_t *bytes, size_t size)
 {
-    if (try_answer(server, asker, bytes, size, server->waiting.length < LIMIT_DNS_WAITING)) return;
+    if (try_respond(server, origin, bytes, size, server->waiting.length < LIMIT_DNS_WAITING))
+        return;
     struct waiting *waiting = g_malloc(sizeof *waiting + size);
-    waiting->asker = *asker;
+    waiting->origin = *origin;
     waiting->until_ms = uv_now(server->udp.loop) + QUERY_WAIT_MS;
     waiting->size = size;
     memcpy(waiting->bytes, bytes, size);
     g_queue_push_tail(&server->waiting, waiting);
-    if (asker->connection == NULL) return;
-    waiting->asker.connection = g_rc_box_acquire(asker->connection);
-    asker->connection->owed++;
+    if (origin->connection == NULL) return;
+    waiting->origin.connection = g_rc_box_acquire(origin->connection);
+    origin->connection->pending++;
 }
 
 static void waiting_free(void *data)
 {
     struct waiting *waiting = data;
-    if (waiting->asker.connection != NULL) {
-        waiting->asker.connection->owed--;
-        g_rc_box_release(waiting->asker.connection);
+    if (waiting->origin.connection != NULL) {
+        waiting->origin.connection->pending--;
+        g_rc_box_release(waiting->origin.connection);
     }
     g_free(waiting);
 }
@@ -146,7 +148,7 @@ static void on_tick(uv_timer_t *tick)
     for (guint left = server->waiting.length; left > 0; left--) {
         struct waiting *waiting = g_queue_pop_head(&server->waiting);
         bool may_wait = now_ms < waiting->until_ms;
-        if (try_answer(server, &waiting->asker, waiting->bytes, waiting->size, may_wait))
+        if (try_respond(server, &waiting->origin, waiting->bytes, waiting->size, may_wait))
             waiting_free(waiting);
         else g_queue_push_tail(&server->waiting, waiting);
     }
@@ -156,9 +158,9 @@ static void on_tick(uv_timer_t *tick)
         connection_close(oldest);
 }
 
-/* One pass over the waiting queries serves all that is heard until then. The more of them
- * wait, the later it comes, or in a flood the passes would leave no time to read new queries. */
-static void on_heard(void *data)
+/* One pass over the waiting queries handles all updates so far. The more queries wait, the later it
+ * runs; otherwise, in a flood, the passes would leave no time to read new queries. */
+static void on_updated(void *data)
 {
     struct dns_server *server = data;
     uint64_t delay_ms = TICK_MS * server->waiting.length / LIMIT_DNS_WAITING;
@@ -178,12 +180,12 @@ static void lend_datagram(uv_handle_t *udp, size_t wanted, uv_buf_t *buffer)
 static void on_datagram(uv_udp_t *udp, ssize_t size, const uv_buf_t *buffer,
                         const struct sockaddr *from, unsigned flags)
 {
-    struct asker asker = {.connection = NULL};
+    struct origin origin = {.connection = NULL};
     (void)flags; /* one that was cut is too large by its size */
     if (size <= 0) return;
-    memcpy(&asker.address, from,
-           from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof asker.address);
-    take_query(udp->data, &asker, (const uint8_t *)buffer->base, (size_t)size);
+    memcpy(&origin.address, from,
+           from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof origin.address);
+    handle_query(udp->data, &origin, (const uint8_t *)buffer->base, (size_t)size);
 }
 
 static void lend_rest(uv_handle_t *tcp, size_t wanted, uv_buf_t *buffer)
@@ -198,11 +200,11 @@ static void on_bytes(uv_stream_t *stream, ssize_t count, const uv_buf_t *buffer)
 {
     struct connection *connection = stream->data;
     struct dns_server *server = connection->server;
-    const struct asker asker = {.connection = connection};
+    const struct origin origin = {.connection = connection};
     (void)buffer;
     if (count < 0) {
         connection->ended = true;
-        if (count != UV_EOF || connection->owed == 0) connection_close(connection);
+        if (count != UV_EOF || connection->pending == 0) connection_close(connection);
         return;
     }
     connection->size += (size_t)count;
@@ -213,7 +215,7 @@ static void on_bytes(uv_stream_t *stream, ssize_t count, const uv_buf_t *buffer)
         connection->active_ms = uv_now(stream->loop);
         g_queue_unlink(&server->connections, &connection->link);
         g_queue_push_tail_link(&server->connections, &connection->link);
-        take_query(server, &asker, connection->bytes + LENGTH_BYTES, size);
+        handle_query(server, &origin, connection->bytes + LENGTH_BYTES, size);
         connection->size -= LENGTH_BYTES + size;
         memmove(connection->bytes, connection->bytes + LENGTH_BYTES + size, connection->size);
     }
@@ -271,7 +273,7 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     server->open_handles = 3;
     uv_timer_start(&server->tick, on_tick, TICK_MS, TICK_MS);
     servers.idle_ms = WATCH_IDLE_MS;
-    servers.heard = on_heard;
+    servers.updated = on_updated;
     servers.data = server;
     server->view = view_open(&servers);
     const char *why = start_listening(server, listen);

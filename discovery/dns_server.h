@@ -1,4 +1,4 @@
-/* dns_server.h — takes DNS queries over UDP and TCP, and answers them from a view. Loop thread
+/* dns_server.h — receives DNS queries over UDP and TCP, and answers them from a view. Loop thread
  * only. The process must ignore SIGPIPE. */
 #ifndef BROOD_DISCOVERY_DNS_SERVER_H
 #define BROOD_DISCOVERY_DNS_SERVER_H

@@ -6,17 +6,17 @@
 #include "model/limits.h"
 #include <inttypes.h>
 
-/* A server that hangs looks like one with nothing new, until these two have passed. */
+/* A server that hangs is indistinguishable from one without changes until both have passed. */
 #define WAIT_MS 4000
-#define ANSWER_MS 2000
-#define PAUSE_MS 50 /* between two queries: a burst of changes costs one answer */
+#define RESPONSE_TIMEOUT_MS 2000
+#define PAUSE_MS 50 /* between two queries: a burst of changes costs one response */
 #define DENIED_PAUSE_MS 5000
 /* First queries to a server at once. Each may need a handshake; hundreds of those would all run out
  * of time together, again and again. */
 #define CONNECTING_MAX 8
-#define COMPLAIN_MS 10000
-/* Against a flood of questions about names that do not exist. They can take only so many watches
- * from those that do; and each watch stays for a while, which bounds the load on the servers. */
+#define LOG_INTERVAL_MS 10000
+/* Against a flood of look-ups of names that do not exist. They can displace only this many watches
+ * of names that do; and each watch stays for a while, which bounds the load on the servers. */
 #define UNPROVEN_SHARE (LIMIT_WATCHES / 8)
 #define TENURE_MS 1000
 #define NAMES "/v1/names/"
@@ -39,13 +39,13 @@ struct watch {
     bool proven; /* it has led to something that exists */
     bool failing;
     uint64_t failing_since_ms;
-    enum { TURN_NONE, TURN_WAITS, TURN_TAKEN } turn; /* to connect */
+    enum { TURN_NONE, TURN_WAITS, TURN_HELD } turn; /* to connect */
     struct members members;
     GPtrArray *ready; /* owns what `members` shows */
     uint64_t index;   /* to wait for a change after; 0: do not wait */
 
     struct client_call *call;
-    char *server;        /* that is being asked */
+    char *server;        /* that is being queried */
     GPtrArray *gathered; /* Brood__Name, from the pages so far */
     char *cursor;        /* of the next page; NULL: the first */
 };
@@ -57,13 +57,13 @@ struct view {
     GQueue waiting; /* struct watch, for a turn; the most recently used first */
     unsigned connecting;
     int64_t lease_ms;
-    uint64_t retry_ms;      /* after a failure, no query is repeated before this */
-    uint64_t full_until_ms; /* no room is looked for before this */
-    uint64_t complained_ms; /* 0: never */
-    bool warned_away;
+    uint64_t retry_ms;        /* after a failure, no query is repeated before this */
+    uint64_t full_until_ms;   /* make_room does not search again before this */
+    uint64_t error_logged_ms; /* 0: never */
+    bool outage_logged;
 };
 
-static void ask(uv_timer_t *timer);
+static void send_query(uv_timer_t *timer);
 
 static struct watch *watch_open(struct view *view, enum watch_kind kind, const char *path)
 {
@@ -76,7 +76,7 @@ static struct watch *watch_open(struct view *view, enum watch_kind kind, const c
     watch->gathered = g_ptr_array_new_with_free_func(message_free);
     uv_timer_init(view->options.loop, &watch->timer);
     watch->timer.data = watch;
-    uv_timer_start(&watch->timer, ask, 0, 0);
+    uv_timer_start(&watch->timer, send_query, 0, 0);
     return watch;
 }
 
@@ -97,25 +97,25 @@ static gint compare_use(gconstpointer a, gconstpointer b, gpointer unused)
     return ((const struct watch *)a)->used_ms >= ((const struct watch *)b)->used_ms ? -1 : 1;
 }
 
-/* False: it asks again when it is given one. */
-static bool take_turn(struct watch *watch)
+/* Returns false if the watch must wait; its query is then sent when it gets a turn. */
+static bool acquire_turn(struct watch *watch)
 {
     struct view *view = watch->view;
-    if (watch->turn == TURN_TAKEN) return true;
-    watch->turn = view->connecting < CONNECTING_MAX ? TURN_TAKEN : TURN_WAITS;
-    if (watch->turn == TURN_TAKEN) view->connecting++;
+    if (watch->turn == TURN_HELD) return true;
+    watch->turn = view->connecting < CONNECTING_MAX ? TURN_HELD : TURN_WAITS;
+    if (watch->turn == TURN_HELD) view->connecting++;
     else g_queue_insert_sorted(&view->waiting, watch, compare_use, NULL);
-    return watch->turn == TURN_TAKEN;
+    return watch->turn == TURN_HELD;
 }
 
-static void end_turn(struct watch *watch)
+static void release_turn(struct watch *watch)
 {
     struct view *view = watch->view;
     if (watch->turn == TURN_WAITS) g_queue_remove(&view->waiting, watch);
-    if (watch->turn == TURN_TAKEN) {
+    if (watch->turn == TURN_HELD) {
         struct watch *next = g_queue_pop_head(&view->waiting);
         view->connecting--;
-        if (next != NULL && take_turn(next)) uv_timer_start(&next->timer, ask, 0, 0);
+        if (next != NULL && acquire_turn(next)) uv_timer_start(&next->timer, send_query, 0, 0);
     }
     watch->turn = TURN_NONE;
 }
@@ -124,11 +124,11 @@ static void watch_close(void *data)
 {
     struct watch *watch = data;
     if (watch->call != NULL) client_cancel(watch->call);
-    end_turn(watch);
+    release_turn(watch);
     uv_close((uv_handle_t *)&watch->timer, on_closed);
 }
 
-/* ---------------------------------------------------------------- answers */
+/* ---------------------------------------------------------------- responses */
 
 /* Takes ownership of `member`, which may be NULL. Returns false if it is malformed. */
 static bool add_member(struct watch *watch, Brood__Name *member)
@@ -171,7 +171,7 @@ static bool read_cluster(struct watch *watch, const Brood__Cluster *cluster)
 
 static bool is_out_of_touch(const struct call_response *response)
 {
-    return response->leaderless || response->last_contact_ms > ANSWER_MS;
+    return response->leaderless || response->last_contact_ms > RESPONSE_TIMEOUT_MS;
 }
 
 /* Returns false if the response is no evidence about the members, such as a proxy's own 404. */
@@ -187,14 +187,15 @@ static bool read_response(struct watch *watch, struct call_response *response)
     return false;
 }
 
-static bool complain(struct watch *watch, const struct call_response *response)
+static bool log_error(struct watch *watch, const struct call_response *response)
 {
     struct view *view = watch->view;
     uint64_t now_ms = uv_now(view->options.loop);
     const char *why = response->status == 0 ? response->error : response->problem.detail;
     if (why == NULL && is_out_of_touch(response)) why = "this server has no leader";
-    if (view->complained_ms != 0 && now_ms - view->complained_ms < COMPLAIN_MS) return false;
-    view->complained_ms = now_ms;
+    if (view->error_logged_ms != 0 && now_ms - view->error_logged_ms < LOG_INTERVAL_MS)
+        return false;
+    view->error_logged_ms = now_ms;
     g_warning("%s%s: %s", watch->server, watch->path,
               why != NULL ? why : "this is no answer of a brood server");
     return true;
@@ -213,7 +214,7 @@ static void try_again(struct watch *watch)
     watch->failing = true;
     watch->index = 0;
     g_ptr_array_set_size(watch->gathered, 0);
-    uv_timer_start(&watch->timer, ask, MAX(view->retry_ms, now_ms + PAUSE_MS) - now_ms, 0);
+    uv_timer_start(&watch->timer, send_query, MAX(view->retry_ms, now_ms + PAUSE_MS) - now_ms, 0);
 }
 
 /* To answer for a group, DNS must also know that no child has its name. */
@@ -230,8 +231,8 @@ static void publish(struct watch *watch, unsigned status)
 {
     struct view *view = watch->view;
     endpoints_succeeded(view->options.endpoints);
-    if (view->warned_away) g_message("%s answers", watch->server);
-    view->warned_away = watch->failing = false;
+    if (view->outage_logged) g_message("%s answers", watch->server);
+    view->outage_logged = watch->failing = false;
     if (status == 200) prove(watch);
     else g_ptr_array_set_size(watch->gathered, 0);
     if (status == 403) watch->index = 0;
@@ -243,10 +244,10 @@ static void publish(struct watch *watch, unsigned status)
                                                                  : MEMBERS_DENIED,
                                       .ready = (Brood__Name *const *)watch->ready->pdata,
                                       .count = watch->ready->len};
-    /* After a first query it goes on at once, before the next turn takes its connection. */
-    uint64_t pause_ms = watch->turn == TURN_TAKEN ? 0 : PAUSE_MS;
-    uv_timer_start(&watch->timer, ask, status == 403 ? DENIED_PAUSE_MS : pause_ms, 0);
-    if (watch->kind != WATCH_CLUSTER) view->options.heard(view->options.data);
+    /* After a first query the next is sent at once, before another watch reuses the connection. */
+    uint64_t pause_ms = watch->turn == TURN_HELD ? 0 : PAUSE_MS;
+    uv_timer_start(&watch->timer, send_query, status == 403 ? DENIED_PAUSE_MS : pause_ms, 0);
+    if (watch->kind != WATCH_CLUSTER) view->options.updated(view->options.data);
 }
 
 static void on_response(struct call_response *response, void *data)
@@ -258,16 +259,16 @@ static void on_response(struct call_response *response, void *data)
     if (watch->cursor == NULL) watch->index = response->index;
     g_clear_pointer(&watch->cursor, g_free);
     if (!read_response(watch, response)) {
-        watch->view->warned_away |= complain(watch, response);
+        watch->view->outage_logged |= log_error(watch, response);
         try_again(watch);
     } else if (watch->cursor != NULL) {
-        uv_timer_start(&watch->timer, ask, 0, 0);
+        uv_timer_start(&watch->timer, send_query, 0, 0);
     } else {
         if (response->status == 403 && watch->members.outcome != MEMBERS_DENIED)
-            complain(watch, response);
+            log_error(watch, response);
         publish(watch, response->status);
     }
-    end_turn(watch);
+    release_turn(watch);
 }
 
 /* ---------------------------------------------------------------- queries */
@@ -286,7 +287,7 @@ static bool is_idle(const struct watch *watch)
            uv_now(options->loop) - watch->used_ms > options->idle_ms;
 }
 
-static void ask(uv_timer_t *timer)
+static void send_query(uv_timer_t *timer)
 {
     struct watch *watch = timer->data;
     struct view *view = watch->view;
@@ -294,15 +295,16 @@ static void ask(uv_timer_t *timer)
         g_hash_table_remove(view->watches, watch->path);
         return;
     }
-    if (watch->index == 0) { /* otherwise it stays with the server that answers it */
-        if (!take_turn(watch)) return;
+    if (watch->index == 0) { /* otherwise it stays with the server that responded */
+        if (!acquire_turn(watch)) return;
         g_free(watch->server);
         watch->server = g_strdup(endpoints_current(view->options.endpoints));
     }
     uint64_t index = watch->cursor == NULL ? watch->index : 0;
     g_autoptr(GString) path = g_string_new(watch->path);
     g_string_append_printf(path, "?index=%" PRIu64 "&wait_ms=%d", index, WAIT_MS);
-    /* The leader gives the first answer. From its index on, any server can wait for changes. */
+    /* The first response comes from the leader. From its index on, any server can wait for
+     * changes. */
     if (index != 0) g_string_append(path, "&stale");
     if (watch->kind == WATCH_GROUP) g_string_append_printf(path, "&limit=%d", LIMIT_LIST_MAX);
     if (watch->cursor != NULL) g_string_append_printf(path, "&cursor=%s", watch->cursor);
@@ -310,7 +312,8 @@ static void ask(uv_timer_t *timer)
                                          .server = watch->server,
                                          .path = path->str,
                                          .response_type = response_types[watch->kind],
-                                         .timeout_ms = ANSWER_MS + (index != 0 ? WAIT_MS : 0),
+                                         .timeout_ms =
+                                             RESPONSE_TIMEOUT_MS + (index != 0 ? WAIT_MS : 0),
                                          .data = watch,
                                          .done = on_response};
     watch->call = call_send(view->options.client, &request);

@@ -1,5 +1,5 @@
-/* view.h — the members of the names and groups that were asked for, each kept current by a blocking
- * query. While no leader answers, what was last heard stays. Loop thread only. */
+/* view.h — the members of the names and groups that have been looked up, each kept current by a
+ * blocking query. While no leader responds, the last known members remain. Loop thread only. */
 #ifndef BROOD_DISCOVERY_VIEW_H
 #define BROOD_DISCOVERY_VIEW_H
 
@@ -12,10 +12,10 @@ struct view_options {
     uv_loop_t *loop;
     struct client *client;
     struct endpoints *endpoints; /* the cluster's other servers are added */
-    uint64_t idle_ms;            /* what is not asked for so long is dropped; 0: never */
+    uint64_t idle_ms;            /* a watch that is unused for this long is dropped; 0: never */
     uint64_t max_stale_ms; /* what no server confirms for so long is unknown again; 0: never */
-    /* From the loop, after each answer about members. They may be the same as before. */
-    void (*heard)(void *data);
+    /* Called from the loop after each response about members, even if they have not changed. */
+    void (*updated)(void *data);
     void *data;
 };
 
@@ -24,10 +24,10 @@ struct view *view_open(const struct view_options *options);
 /* The loop's next turn frees its handles. */
 void view_close(struct view *view);
 
-/* The first question about a name begins its watch, and finds MEMBERS_UNKNOWN. Beyond LIMIT_WATCHES
- * the least recently used one makes room; names that do not exist make room for each other. */
+/* The first look-up of a name starts its watch, and returns MEMBERS_UNKNOWN. Beyond LIMIT_WATCHES
+ * the least recently used watch is evicted; names that do not exist evict each other. */
 struct members_source view_source(struct view *view);
-/* Of the cluster's nodes; 0 until a server has said it. */
+/* The lease of the cluster's nodes; 0 until a server has responded. */
 int64_t view_lease_ms(const struct view *view);
 
 #endif

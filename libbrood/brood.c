@@ -13,8 +13,8 @@
 
 struct brood {
     int fd;
-    bool skipping;      /* the line that is coming is too long */
-    size_t size, taken; /* of `bytes`: what was read, and how much of it is dealt with */
+    bool skipping;         /* the line that is coming is too long */
+    size_t size, consumed; /* of `bytes`: what was read, and how much of it is dealt with */
     char bytes[LINE_MAX_BYTES];
 };
 
@@ -32,7 +32,7 @@ struct brood *brood_open(void)
     if (brood == NULL) return NULL;
     brood->fd = (int)number;
     brood->skipping = false;
-    brood->size = brood->taken = 0;
+    brood->size = brood->consumed = 0;
     unsetenv("BROOD_CHANNEL_FD");
     return brood;
 }
@@ -85,20 +85,20 @@ static bool parse(const char *line, size_t size, struct brood_event *event)
 }
 
 /* The next event of what was read; false when no whole line is left. */
-static bool take(struct brood *brood, struct brood_event *event)
+static bool next_event(struct brood *brood, struct brood_event *event)
 {
     for (;;) {
-        char *start = brood->bytes + brood->taken;
-        char *end = memchr(start, '\n', brood->size - brood->taken);
+        char *start = brood->bytes + brood->consumed;
+        char *end = memchr(start, '\n', brood->size - brood->consumed);
         if (end == NULL) break;
-        brood->taken = (size_t)(end + 1 - brood->bytes);
+        brood->consumed = (size_t)(end + 1 - brood->bytes);
         bool skipped = brood->skipping;
         brood->skipping = false;
         if (!skipped && parse(start, (size_t)(end - start), event)) return true;
     }
-    brood->size -= brood->taken;
-    memmove(brood->bytes, brood->bytes + brood->taken, brood->size);
-    brood->taken = 0;
+    brood->size -= brood->consumed;
+    memmove(brood->bytes, brood->bytes + brood->consumed, brood->size);
+    brood->consumed = 0;
     if (brood->size == sizeof brood->bytes) {
         brood->skipping = true;
         brood->size = 0;
@@ -116,7 +116,7 @@ static long long now_ms(void)
 int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms)
 {
     long long end_ms = now_ms() + timeout_ms;
-    while (!take(brood, event)) {
+    while (!next_event(brood, event)) {
         long long left_ms = end_ms - now_ms();
         int wait_ms = timeout_ms < 0 ? -1 : left_ms > 0 ? (int)left_ms : 0;
         struct pollfd polled = {.fd = brood->fd, .events = POLLIN};
@@ -133,7 +133,7 @@ int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms
     return 1;
 }
 
-/* ---- answering */
+/* ---- responding */
 
 static int send_all(const struct brood *brood, const char *text, size_t size)
 {
@@ -152,8 +152,8 @@ static int send_all(const struct brood *brood, const char *text, size_t size)
     return 0;
 }
 
-static int answer(const struct brood *brood, const char *type, uint64_t id, const char *key,
-                  const cJSON *value)
+static int respond(const struct brood *brood, const char *type, uint64_t id, const char *key,
+                   const cJSON *value)
 {
     char head[96];
     char *text = value == NULL ? NULL : cJSON_PrintUnformatted(value);
@@ -185,27 +185,27 @@ static int answer(const struct brood *brood, const char *type, uint64_t id, cons
 
 int brood_reply(struct brood *brood, const struct brood_event *call, const cJSON *body)
 {
-    return answer(brood, "reply", call->id, "body", body);
+    return respond(brood, "reply", call->id, "body", body);
 }
 
 int brood_resume(struct brood *brood, const struct brood_event *handoff, const cJSON *state)
 {
-    return answer(brood, "resume", handoff->id, "state", state);
+    return respond(brood, "resume", handoff->id, "state", state);
 }
 
 int brood_restart(struct brood *brood, const struct brood_event *handoff)
 {
-    return answer(brood, "restart", handoff->id, NULL, NULL);
+    return respond(brood, "restart", handoff->id, NULL, NULL);
 }
 
 int brood_ignore(struct brood *brood, const struct brood_event *handoff)
 {
-    return answer(brood, "ignore", handoff->id, NULL, NULL);
+    return respond(brood, "ignore", handoff->id, NULL, NULL);
 }
 
 /* ---- the loop */
 
-static int answer_call(struct brood *brood, const struct brood_callbacks *callbacks,
+static int handle_call(struct brood *brood, const struct brood_callbacks *callbacks,
                        const struct brood_event *event)
 {
     cJSON *body = callbacks->call == NULL ? NULL : callbacks->call(event->value, callbacks->data);
@@ -214,7 +214,7 @@ static int answer_call(struct brood *brood, const struct brood_callbacks *callba
     return result;
 }
 
-static int answer_handoff(struct brood *brood, const struct brood_callbacks *callbacks,
+static int handle_handoff(struct brood *brood, const struct brood_callbacks *callbacks,
                           const struct brood_event *event)
 {
     cJSON *state =
@@ -224,16 +224,16 @@ static int answer_handoff(struct brood *brood, const struct brood_callbacks *cal
     return result;
 }
 
-static int deal_with(struct brood *brood, const struct brood_callbacks *callbacks,
-                     const struct brood_event *event)
+static int dispatch(struct brood *brood, const struct brood_callbacks *callbacks,
+                    const struct brood_event *event)
 {
     void *data = callbacks->data;
     switch (event->kind) {
     case BROOD_MESSAGE:
         if (callbacks->message != NULL) callbacks->message(event->value, data);
         break;
-    case BROOD_CALL: return answer_call(brood, callbacks, event);
-    case BROOD_BEGIN_HANDOFF: return answer_handoff(brood, callbacks, event);
+    case BROOD_CALL: return handle_call(brood, callbacks, event);
+    case BROOD_BEGIN_HANDOFF: return handle_handoff(brood, callbacks, event);
     case BROOD_END_HANDOFF:
         if (callbacks->end_handoff != NULL) callbacks->end_handoff(event->value, data);
         break;
@@ -250,7 +250,7 @@ int brood_step(struct brood *brood, const struct brood_callbacks *callbacks, int
     struct brood_event event = {.value = NULL};
     int received = brood_receive(brood, &event, timeout_ms);
     if (received <= 0) return received;
-    int result = deal_with(brood, callbacks, &event);
+    int result = dispatch(brood, callbacks, &event);
     brood_event_clear(&event);
     return result < 0 ? -1 : 1;
 }

@@ -21,7 +21,7 @@ struct brood;
 /* Opens the channel that BROOD_CHANNEL_FD names; programs that are started by this one do not
  * inherit it. NULL with errno: ENOENT when brood has not given this process a channel. */
 struct brood *brood_open(void);
-/* Takes NULL. */
+/* Accepts NULL. */
 void brood_close(struct brood *brood);
 /* For poll() and the like: readable when there is something to receive. */
 int brood_fd(const struct brood *brood);
@@ -29,11 +29,11 @@ int brood_fd(const struct brood *brood);
 /* ---- one event at a time */
 
 enum brood_kind {
-    BROOD_MESSAGE,       /* value: its body */
-    BROOD_CALL,          /* value: its body; answer it with brood_reply */
-    BROOD_BEGIN_HANDOFF, /* this process is about to be moved or replaced; answer with brood_resume,
-                            brood_restart or brood_ignore */
-    BROOD_END_HANDOFF,   /* value: the state that the former process of this name handed over */
+    BROOD_MESSAGE,          /* value: its body */
+    BROOD_CALL,             /* value: its body; respond with brood_reply */
+    BROOD_BEGIN_HANDOFF,    /* this process is about to be moved or replaced; respond with
+                               brood_resume, brood_restart or brood_ignore */
+    BROOD_END_HANDOFF,      /* value: the state that the former process of this name handed over */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
     BROOD_OTHER,            /* from a later release; ignore it */
 };
@@ -59,8 +59,8 @@ int brood_ignore(struct brood *brood, const struct brood_event *handoff);
 struct brood_callbacks {
     void *data;
     void (*message)(const cJSON *body, void *data);
-    cJSON *(*call)(const cJSON *body, void *data); /* the reply, which is taken over */
-    /* Returns the state for the next process, which is taken over. With NULL, or without this
+    cJSON *(*call)(const cJSON *body, void *data); /* returns the reply, which the library frees */
+    /* Returns the state for the next process, which the library frees. With NULL, or without this
      * callback, the next process starts fresh. */
     cJSON *(*begin_handoff)(void *data);
     void (*end_handoff)(const cJSON *state, void *data);

@@ -26,10 +26,10 @@ bool brood_notify(const char *state)
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return false;
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    bool told = sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address,
+    bool sent = sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&address,
                        (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size)) >= 0;
     int saved = errno;
     close(fd);
     errno = saved;
-    return told;
+    return sent;
 }

@@ -114,8 +114,8 @@ static bool check_tokens(struct config *config, GError **error)
                   "certificates");
 }
 
-/* Takes the spaces beside the commas away, and refuses what is no address or is repeated. */
-static bool tidy_join(struct config *config, int *count, GError **error)
+/* Strips the spaces around the commas, and rejects malformed and repeated addresses. */
+static bool normalise_join(struct config *config, int *count, GError **error)
 {
     *count = 0;
     if (config->join == NULL) return true;
@@ -145,7 +145,7 @@ static bool join_names_this(const struct config *config)
 static bool check_join(struct config *config, GError **error)
 {
     int count;
-    if (!tidy_join(config, &count, error)) return false;
+    if (!normalise_join(config, &count, error)) return false;
     if (config->bootstrap_expect == 0) {
         config->joins = count > 0 && !join_names_this(config);
         config->bootstrap_expect = config->joins ? 0 : MAX(count, 1);

@@ -12,7 +12,7 @@ struct config {
     gint64 id;
     char *data_dir;
     char *http, *raft;    /* host:port to listen on */
-    char *advertise_http; /* host:port that others are told; NULL: as `http` */
+    char *advertise_http; /* host:port advertised to others; NULL: as `http` */
     int bootstrap_expect; /* 0: 1 without --join; as many as --join names, if this server is among
                            * them; else it `joins` */
     char *join;           /* host:port,host:port: HTTP addresses of the first servers, or of those
@@ -57,15 +57,15 @@ struct config {
      .blob_grace_ms = 24 * 3600 * 1000,                                                            \
      .http_threads = 1}
 
-/* Does the API speak TLS, and ask for tokens? */
+/* Whether the API uses TLS and requires tokens. */
 bool config_is_closed(const struct config *config);
 
 /* Validates and normalises an address that is advertised to other servers. */
 bool config_check_advertised(const char *flag, char **address, GError **error);
 
-/* Checks ranges and addresses, and fills what follows from others. "localhost" becomes 127.0.0.1 in
- * `raft`, which must be a loopback address where neither a secret nor TLS tells a server from a
- * stranger. Errors name the flag. */
+/* Checks ranges and addresses, and fills in derived settings. "localhost" becomes 127.0.0.1 in
+ * `raft`, which must be a loopback address unless a secret or TLS authenticates the servers. Errors
+ * name the flag. */
 bool config_check(struct config *config, GError **error);
 
 #endif

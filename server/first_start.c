@@ -6,8 +6,8 @@
 #include "server/cluster_client.h"
 
 #define FIRST_START_ERROR g_quark_from_static_string("brood-first-start")
-#define ASK_MS 200
-#define ASK_TIMEOUT_MS 2000
+#define POLL_MS 200
+#define REQUEST_TIMEOUT_MS 2000
 #define LOG_MS 5000
 
 struct first_start {
@@ -15,10 +15,10 @@ struct first_start {
     struct server_identity *identity;
     unsigned expect;
     char **addresses;
-    GPtrArray *answers; /* Brood__ServerSelf * of this round */
-    GString *silent;    /* the servers that did not answer in this round, and why */
-    bool joining;       /* a cluster runs already */
-    unsigned attempts;  /* to join it */
+    GPtrArray *responses; /* Brood__ServerSelf * of this round */
+    GString *silent;      /* the servers that did not respond in this round, and why */
+    bool joining;         /* a cluster runs already */
+    unsigned attempts;    /* to join it */
     uint64_t next_log_ms;
     GError *error;
 };
@@ -41,13 +41,13 @@ static void log_waiting(struct first_start *start)
     else g_message("waiting until the first servers%s have found each other", count);
 }
 
-/* Stores the cluster's name, and a directory token, before it asks to be added. By that the cluster
- * tells a repeated request from that of a server which has lost its directory. */
+/* Stores the cluster's name and a directory token before the request to be added. The token lets
+ * the cluster distinguish a repeated request from that of a server which has lost its directory. */
 static bool prepare_to_join(struct first_start *start)
 {
     Brood__ServerSelf *self = start->identity->self;
-    for (guint i = 0; i < start->answers->len && self->cluster == NULL; i++) {
-        const Brood__ServerSelf *other = start->answers->pdata[i];
+    for (guint i = 0; i < start->responses->len && self->cluster == NULL; i++) {
+        const Brood__ServerSelf *other = start->responses->pdata[i];
         if (g_strcmp0(other->phase, BOOTSTRAP_INITIALISED) == 0)
             self->cluster = bootstrap_cluster_name(other);
     }
@@ -70,15 +70,15 @@ static void on_added(const struct call_response *response, void *data)
     }
 }
 
-/* Acts on the answers of a round. True: another round is needed. */
+/* Acts on the responses of a round. Returns true if another round is needed. */
 static bool decide(struct first_start *start)
 {
     struct server_identity *identity = start->identity;
-    Brood__ServerSelf *const *answers = (Brood__ServerSelf *const *)start->answers->pdata;
+    Brood__ServerSelf *const *responses = (Brood__ServerSelf *const *)start->responses->pdata;
     char reason[512];
     for (;;) {
-        switch (bootstrap_decide(identity->self, identity->stored, start->expect, answers,
-                                 start->answers->len, reason, sizeof reason)) {
+        switch (bootstrap_decide(identity->self, identity->stored, start->expect, responses,
+                                 start->responses->len, reason, sizeof reason)) {
         case BOOTSTRAP_WAIT: log_waiting(start); return true;
         case BOOTSTRAP_START: return false;
         case BOOTSTRAP_JOIN: start->joining = true; return prepare_to_join(start);
@@ -96,7 +96,7 @@ static void on_self(const struct call_response *response, void *data)
 {
     struct first_start *start = data;
     if (response->error == NULL) {
-        g_ptr_array_add(start->answers, message_copy(response->message));
+        g_ptr_array_add(start->responses, message_copy(response->message));
     } else {
         g_string_append_printf(start->silent, "%s%s (%s)", start->silent->len > 0 ? ", " : "",
                                response->server, response->error);
@@ -114,7 +114,7 @@ static void on_tick(void *data)
                                   start->identity->self, 0, on_added);
         return;
     }
-    g_ptr_array_set_size(start->answers, 0);
+    g_ptr_array_set_size(start->responses, 0);
     g_string_truncate(start->silent, 0);
     for (guint i = 0; i < count; i++)
         cluster_client_get_self(&start->client, start->addresses[i], on_self);
@@ -128,17 +128,17 @@ bool first_start_wait(struct server_identity *identity, unsigned expect, GError 
     g_auto(GStrv) addresses = identity->self->token != NULL
                                   ? server_identity_other_addresses(identity)
                                   : g_strdupv(identity->join);
-    g_autoptr(GPtrArray) answers = g_ptr_array_new_with_free_func(message_free);
+    g_autoptr(GPtrArray) responses = g_ptr_array_new_with_free_func(message_free);
     g_autoptr(GString) silent = g_string_new(NULL);
     struct first_start start = {.identity = identity,
                                 .expect = expect,
                                 .addresses = addresses,
-                                .answers = answers,
+                                .responses = responses,
                                 .silent = silent};
     start.client = (struct cluster_client){.tick = on_tick,
                                            .data = &start,
-                                           .interval_ms = ASK_MS,
-                                           .timeout_ms = ASK_TIMEOUT_MS,
+                                           .interval_ms = POLL_MS,
+                                           .timeout_ms = REQUEST_TIMEOUT_MS,
                                            .tls = identity->https};
     bool done = cluster_client_wait(&start.client, &start.error);
     if (start.client.interrupted) g_message("stopping, before this server has taken part");

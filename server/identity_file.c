@@ -41,7 +41,7 @@ static void replace(char **text, const char *with)
     *text = g_strdup(with);
 }
 
-static void take_options(Brood__ServerSelf *self, const struct server_identity_options *options)
+static void apply_options(Brood__ServerSelf *self, const struct server_identity_options *options)
 {
     self->has_id = true;
     self->has_tls = self->has_peer_secret =
@@ -127,7 +127,7 @@ struct server_identity *server_identity_open(const struct server_identity_option
     identity->data_dir = g_strdup(options->data_dir);
     identity->join = g_strsplit(options->join != NULL ? options->join : "", ",", -1);
     pthread_mutex_init(&identity->mutex, NULL);
-    take_options(identity->self, options);
+    apply_options(identity->self, options);
     show(identity);
     /* Stored again: an address may change until the servers have agreed on it. */
     if (kept == NULL || server_identity_store(identity, error)) return identity;
@@ -151,7 +151,7 @@ bool server_identity_store(struct server_identity *identity, GError **error)
     if (!json_file_write(identity->data_dir, IDENTITY_FILE, &identity->self->base, error))
         return false;
     identity->stored = true;
-    show(identity); /* only now: a crash must not take back what others have seen */
+    show(identity); /* only now: a crash must not undo what others have seen */
     return true;
 }
 
@@ -243,7 +243,7 @@ char *identity_file_http(const char *data_dir)
 bool identity_file_begin(const struct server_identity_options *options, GError **error)
 {
     message_autofree Brood__ServerSelf *self = message_new(&brood__server_self__descriptor);
-    take_options(self, options);
+    apply_options(self, options);
     /* A new name, so that former servers, which may still run somewhere, are refused. */
     g_autofree char *random = g_uuid_string_random();
     self->cluster = g_strconcat("restored ", random, NULL);

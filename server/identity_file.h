@@ -12,11 +12,11 @@
 struct server_identity_options {
     const char *data_dir;
     uint64_t id;
-    const char *raft, *http; /* as the others are told */
+    const char *raft, *http; /* the advertised addresses */
     const char *join;        /* host:port,…; NULL: none */
     bool initialised;        /* Raft has run in this directory */
     bool tls, peer_secret;   /* how the servers authenticate each other */
-    struct tls_watch *https; /* with which it asks the others; borrowed; NULL: plain HTTP */
+    struct tls_watch *https; /* for requests to the other servers; borrowed; NULL: plain HTTP */
 };
 
 /* The identity of a running server. */

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #define READMISSION_ERROR g_quark_from_static_string("brood-rejoin")
-#define ASK_MS 1000
-#define ASK_TIMEOUT_MS 3000
+#define POLL_MS 1000
+#define REQUEST_TIMEOUT_MS 3000
 #define LOG_MS 10000
 #define REJOIN_FILE "rejoin.json"
 
@@ -63,7 +63,7 @@ static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError 
 }
 
 /* Logs why it waits: when the reason changes, and every LOG_MS. */
-static void explain(struct readmission *readmission, const char *why)
+static void report_waiting(struct readmission *readmission, const char *why)
 {
     uint64_t now = uv_now(&readmission->client.loop);
     if (g_strcmp0(why, readmission->reason) == 0 && now < readmission->logged_ms + LOG_MS) return;
@@ -94,7 +94,7 @@ static bool has_certificate(struct readmission *readmission)
         g_strdup_printf("it would be server %" G_GUINT64_FORMAT ", which needs a certificate for "
                         "server-%" G_GUINT64_FORMAT ".brood: %s",
                         readmission->kept->asked_id, readmission->kept->asked_id, error->message);
-    explain(readmission, why);
+    report_waiting(readmission, why);
     return false;
 }
 
@@ -102,9 +102,9 @@ static void on_added(const struct call_response *response, void *data)
 {
     struct readmission *readmission = data;
     if (response->error != NULL) {
-        explain(readmission, response->error);
+        report_waiting(readmission, response->error);
         if (cluster_client_is_rejection(response))
-            readmission->kept->asked_id = 0; /* another server has taken it */
+            readmission->kept->asked_id = 0; /* another server has that id */
         return;
     }
     g_autoptr(GDateTime) now = g_date_time_new_now_utc();
@@ -128,15 +128,15 @@ static const Brood__ClusterServer *find_server(const Brood__Cluster *cluster, ui
 }
 
 /* A server that was removed on purpose does not come back by itself. */
-static bool should_ask(struct readmission *readmission, const Brood__Cluster *cluster)
+static bool should_request(struct readmission *readmission, const Brood__Cluster *cluster)
 {
     const Brood__ClusterServer *old = find_server(cluster, readmission->self->id);
-    const Brood__ClusterServer *asked = find_server(cluster, readmission->kept->asked_id);
+    const Brood__ClusterServer *requested = find_server(cluster, readmission->kept->asked_id);
     if (cluster->leader == NULL || cluster->next_server_id == 0) {
-        explain(readmission, "the others have no leader");
+        report_waiting(readmission, "the others have no leader");
         return false;
     }
-    if (asked != NULL && g_strcmp0(asked->raft, readmission->self->raft) == 0) return true;
+    if (requested != NULL && g_strcmp0(requested->raft, readmission->self->raft) == 0) return true;
     if (old == NULL || old->leaving) {
         g_warning("server %" G_GUINT64_FORMAT " has been removed from the cluster, and its files "
                   "are damaged: it ends; a server that is to take its place needs an empty "
@@ -146,12 +146,13 @@ static bool should_ask(struct readmission *readmission, const Brood__Cluster *cl
         return false;
     }
     if (g_strcmp0(old->raft, readmission->self->raft) != 0) {
-        explain(readmission,
-                "the others know a server of its id at another address: is this its cluster?");
+        report_waiting(
+            readmission,
+            "the others know a server of its id at another address: is this its cluster?");
         return false;
     }
     if (readmission->kept->asked_id < cluster->next_server_id) {
-        /* Stored before it is asked for, since the answer may get lost. */
+        /* Stored before the request, because the response may be lost. */
         readmission->kept->has_asked_id = true;
         readmission->kept->asked_id = cluster->next_server_id;
         if (!store(readmission)) return false;
@@ -168,8 +169,8 @@ static void on_cluster(const struct call_response *response, void *data)
                 ? g_strdup_printf("%s answers with status %u: no quorum, it seems",
                                   response->server, response->status)
                 : g_strdup_printf("no answer from %s (%s)", response->server, response->error);
-        explain(readmission, why);
-    } else if (should_ask(readmission, response->message)) {
+        report_waiting(readmission, why);
+    } else if (should_request(readmission, response->message)) {
         Brood__ServerSelf successor = *readmission->self;
         successor.id = readmission->kept->asked_id;
         successor.token = readmission->kept->token;
@@ -213,8 +214,8 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
                                       .kept = kept};
     readmission.client = (struct cluster_client){.tick = on_tick,
                                                  .data = &readmission,
-                                                 .interval_ms = ASK_MS,
-                                                 .timeout_ms = ASK_TIMEOUT_MS,
+                                                 .interval_ms = POLL_MS,
+                                                 .timeout_ms = REQUEST_TIMEOUT_MS,
                                                  .tls = identity->https};
     bool done = cluster_client_wait(&readmission.client, &readmission.error);
     g_free(readmission.reason);
@@ -225,7 +226,7 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
 
 /* ---- once the cluster has agreed */
 
-/* The new server's document: it joins, and has never taken part. */
+/* Writes the identity of the new server, which joins and has never been a member. */
 static bool write_successor(const char *data_dir, const char *aside, const Brood__Rejoin *kept,
                             GError **error)
 {

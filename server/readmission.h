@@ -1,10 +1,10 @@
-/* readmission.h — a server whose files are damaged comes back as a new one.
+/* readmission.h — a server whose files are damaged rejoins as a new one.
  *
- * It may have forgotten votes and entries, so its old id must never take part again. It asks to be
- * added under an unused id, in the place of the old one (AddServer.replaces); only a leader with a
- * quorum can agree. Until then no file is touched; then they are moved to DIR/damaged-TIME.
- * DIR/rejoin.json records each step, so that a restart resumes there. The caller holds
- * raft_directory_lock. */
+ * It may have forgotten votes and entries, so its old id must never be used in Raft again. It
+ * requests to be added under an unused id, in place of the old one (AddServer.replaces); only a
+ * leader with a quorum can agree. Until then no file is touched; then they are moved to
+ * DIR/damaged-TIME. DIR/rejoin.json records each step, so that a restart resumes there. The caller
+ * holds raft_directory_lock. */
 #ifndef BROOD_SERVER_READMISSION_H
 #define BROOD_SERVER_READMISSION_H
 
@@ -18,8 +18,8 @@ enum readmission_outcome {
     READMISSION_REMOVED, /* the cluster had removed this server */
     READMISSION_FAILED,  /* with an error */
 };
-/* Blocks for as long as it takes, and says why in the log and on `board`. `damage` is a sentence.
- * `peers`: with TLS, the new id needs a certificate. */
+/* Blocks without a time limit, and reports what it waits for in the log and on `board`. `damage` is
+ * a sentence. `peers`: with TLS, the new id needs a certificate. */
 enum readmission_outcome readmission_wait(const struct server_identity *identity,
                                           const struct peer_options *peers, const char *damage,
                                           struct status_board *board, GError **error);

@@ -5,10 +5,10 @@
 #include "raft_fsm/tokens.h"
 #include "server/cluster_client.h"
 
-#define ROUND_MS 500
-#define SILENCE_MS 3000 /* of the leader, before others are asked */
-#define ASK_TIMEOUT_MS 2000
-#define RELEASE_PAUSE_ROUNDS 10
+#define POLL_MS 500
+#define SILENCE_MS 3000 /* of the leader, before the other servers are queried */
+#define REQUEST_TIMEOUT_MS 2000
+#define RELEASE_PAUSE_TICKS 10
 
 struct removal_watch {
     struct cluster_client client;
@@ -19,8 +19,8 @@ struct removal_watch {
     const struct server_tokens *tokens;
     uint64_t id;
     const char *version;
-    char **addresses;       /* known at the start; asked besides those in the state */
-    unsigned release_pause; /* rounds until the release may be reported again */
+    char **addresses;       /* known at the start; queried in addition to those in the state */
+    unsigned release_pause; /* ticks until the release may be reported again */
     char *cluster_id;       /* NULL: to be learnt, from the state or from the others */
 };
 
@@ -40,7 +40,7 @@ static void on_cluster(const struct call_response *response, void *data)
     cluster_client_stop(&watch->client);
 }
 
-/* A server that was killed in its first moments has not stored its cluster's id. It takes that of
+/* A server that was killed in its first moments has not stored its cluster's id. It adopts that of
  * a server with the same first members. */
 static void on_self(const struct call_response *response, void *data)
 {
@@ -53,7 +53,7 @@ static void on_self(const struct call_response *response, void *data)
         watch->cluster_id = g_strdup(other->cluster_id);
 }
 
-static void ask_others(struct removal_watch *watch, char **addresses)
+static void query_others(struct removal_watch *watch, char **addresses)
 {
     for (size_t i = 0; addresses[i] != NULL; i++) {
         if (strcmp(addresses[i], watch->identity->self->http) == 0) continue;
@@ -69,7 +69,7 @@ static void report_release(struct removal_watch *watch, const char *leader)
     release.version = (char *)watch->version;
     release.has_format = true;
     release.format = STATE_FORMAT;
-    watch->release_pause = RELEASE_PAUSE_ROUNDS;
+    watch->release_pause = RELEASE_PAUSE_TICKS;
     cluster_client_report_release(&watch->client, leader, watch->id, &release);
 }
 
@@ -105,8 +105,8 @@ static void on_tick(void *data)
 
     bool in_doubt = !status.leads && (!member || status.last_contact_ms > SILENCE_MS);
     if (!in_doubt || watch->client.pending > 0) return;
-    ask_others(watch, addresses);
-    ask_others(watch, watch->addresses);
+    query_others(watch, addresses);
+    query_others(watch, watch->addresses);
 }
 
 static void *run(void *client)
@@ -129,9 +129,9 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
     struct removal_watch *watch = g_new(struct removal_watch, 1);
     *watch = (struct removal_watch){.client = {.tick = on_tick,
                                                .data = watch,
-                                               .delay_ms = ROUND_MS,
-                                               .interval_ms = ROUND_MS,
-                                               .timeout_ms = ASK_TIMEOUT_MS,
+                                               .delay_ms = POLL_MS,
+                                               .interval_ms = POLL_MS,
+                                               .timeout_ms = REQUEST_TIMEOUT_MS,
                                                .tls = identity->https},
                                     .server = server,
                                     .plane = server_controlplane(server),
@@ -142,7 +142,7 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
                                     .addresses = server_identity_other_addresses(identity),
                                     .cluster_id = g_strdup(identity->self->cluster_id)};
     if (cluster_client_open(&watch->client, error)) {
-        /* Without a certificate it is the only server, and asks itself. */
+        /* Without a certificate this is the only server, so the requests go to itself. */
         if (strcmp(client_scheme(watch->client.http), "http") == 0)
             client_set_token(watch->client.http, tokens->local);
         if (pthread_create(&watch->thread, NULL, run, &watch->client) == 0) return watch;

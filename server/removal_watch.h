@@ -1,10 +1,10 @@
 /* removal_watch.h — notices that this server has been removed from its cluster. libraft does not
- * tell it, and it may have been down at the time. So a server that is marked as leaving, or hears
- * no leader for a while, asks the others for the members.
+ * notify it, and it may have been down at the time. So a server that is marked as leaving, or has
+ * had no contact with a leader for a while, requests the member list from the others.
  *
- * The same thread keeps the servers' addresses in server.json, which may wait for the disk, and
- * reports this server's release to the leader (raft_fsm/format.h), and the first admin token of
- * --admin-token-file. */
+ * The same thread keeps the servers' addresses in server.json, which may wait for the disk. It also
+ * reports this server's release (raft_fsm/format.h) and the first admin token of --admin-token-file
+ * to the leader. */
 #ifndef BROOD_SERVER_REMOVAL_WATCH_H
 #define BROOD_SERVER_REMOVAL_WATCH_H
 

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #define QUIESCE_MS 2000 /* a stop waits so long for what is in flight, and for a new leader */
-#define LOOK_MS 1
+#define POLL_MS 1
 #define SCARCE_PAUSE_MS 60000
 
 struct server {
@@ -85,7 +85,7 @@ static void on_hangup(uv_signal_t *handle, int signal_number)
 }
 
 /* The signals are blocked before any other thread exists. They stay pending until a loop runs that
- * handles them: this one, or that of asker_wait. */
+ * handles them: this one, or that of cluster_client_wait. */
 static void mask_signals(int how)
 {
     sigset_t signals;
@@ -264,7 +264,7 @@ static void stop(struct server *server)
     trace_note(TRACE_SERVER, "stopping exit_code=%d", server->exit_code);
     server->stopped_ms = uv_now(&server->loop);
     proposals_stop(server->plane->proposals);
-    uv_timer_start(&server->quiesce, on_quiesce, 0, LOOK_MS);
+    uv_timer_start(&server->quiesce, on_quiesce, 0, POLL_MS);
 }
 
 void server_transfer(struct server *server)
@@ -287,7 +287,7 @@ int server_run(struct server *server)
 void server_close(struct server *server)
 {
     if (server == NULL) return;
-    server->stopping = true; /* a signal that comes now asks for nothing more */
+    server->stopping = true; /* from now on a signal has no effect */
     mask_signals(SIG_UNBLOCK);
     proposals_stop(server->plane->proposals);
     if (server->node != NULL && !server->node_closed) { /* it was started, but never ran */

@@ -1,8 +1,8 @@
 /* server.h — owns the loop of a server and everything on it; the order of opening and closing.
  *
- * Opened, it answers that it has no leader; started, it takes part in Raft. Between the two, http
- * can already tell the other servers who this one is, which is what a first start of several
- * servers needs. One thread opens, starts, runs and closes it. */
+ * Once opened, a server responds that it has no leader; once started, it runs Raft. In between,
+ * HTTP already serves its identity, which the first start of several servers needs. One thread
+ * opens, starts, runs and closes it. */
 #ifndef BROOD_SERVER_SERVER_H
 #define BROOD_SERVER_SERVER_H
 
@@ -16,8 +16,8 @@
 struct server_options {
     uint64_t id;
     const char *data_dir; /* made when it is missing; locked from server_open to server_close */
-    const char *raft;     /* host:port, listened on and told to the others */
-    struct peer_options peers; /* without the cluster: server_start tells it */
+    const char *raft;     /* host:port, listened on and advertised */
+    struct peer_options peers; /* without the cluster, which server_start sets */
     unsigned election_timeout_ms, heartbeat_ms;
     unsigned snapshot_threshold, snapshot_trailing;
     int64_t disk_reserve; /* bytes that are kept free; see disk_reserve_bytes */
@@ -30,17 +30,17 @@ struct server;
 /* Options must stay until server_close. */
 struct server *server_open(const struct server_options *options, GError **error);
 struct controlplane *server_controlplane(struct server *server);
-/* Takes part in Raft. `members`: the first servers, sorted by id, the same on each of them; only
- * used when the data directory has not been initialised, and for naming the servers in a new
- * cluster. `cluster`: see peer_options; used at once. */
+/* Starts Raft. `members`: the first servers, sorted by id, the same on each of them; only used when
+ * the data directory has not been initialised, and for naming the servers in a new cluster.
+ * `cluster`: see peer_options; used at once. */
 bool server_start(struct server *server, const struct raft_node_member *members, size_t count,
                   const char *cluster, GError **error);
 /* The exit code of a server that is no member any more: it must not be started again as it is
  * (EX_CONFIG). */
 #define SERVER_EXIT_REMOVED 78
-/* Runs until SIGTERM or SIGINT; hands leadership over, finishes what is in flight. Returns the
- * process's exit code: 0, or 75 (EX_TEMPFAIL) when a failed disk works again and a clean start is
- * asked for, or SERVER_EXIT_REMOVED. */
+/* Runs until SIGTERM or SIGINT, then finishes what is in flight and transfers leadership. Returns
+ * the process's exit code: 0, or 75 (EX_TEMPFAIL) when a failed disk works again and a restart is
+ * needed, or SERVER_EXIT_REMOVED. */
 int server_run(struct server *server);
 /* Hands leadership to another server, if this one leads; does not wait. Any thread, between
  * server_open and server_close. */

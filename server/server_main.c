@@ -118,7 +118,7 @@ static void transfer(void *server)
     server_transfer(server);
 }
 
-/* The names by which its settings say that it may be reached; for g_strfreev. */
+/* The host names under which the server is configured to be reached; for g_strfreev. */
 static char **hosts_of(const struct config *config)
 {
     g_autoptr(GStrvBuilder) hosts = g_strv_builder_new();
@@ -172,7 +172,7 @@ static bool start_raft(struct run *run, GError **error)
            server_identity_set_initialised(run->identity, error);
 }
 
-/* `*error` says what is damaged. */
+/* On entry, `*error` describes the damage. */
 static int await_readmission(struct run *run, GError **error)
 {
     g_autoptr(GError) damage = g_steal_pointer(error);
@@ -193,7 +193,8 @@ static int open_and_serve(struct run *run, GError **error)
     if (!readmission_finish(run->config->data_dir, &moved, error)) return EXIT_FAILURE;
     if (moved) return START_AGAIN;
     if (!open_identity(run, error) || !open_http(run, error)) return EXIT_FAILURE;
-    /* It answers from now on. /readyz says whether it has a cluster, which needs other servers. */
+    /* HTTP is served from now on. /readyz reports whether it has a cluster, which needs other
+     * servers. */
     brood_notify("READY=1\nSTATUS=waits for its cluster");
     if (!first_start_wait(run->identity, (unsigned)run->config->bootstrap_expect, error))
         return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -9,10 +9,10 @@
 #include "base/message.h"
 #include "base/trace.h"
 
-#define TOLD_MS 1000 /* longer stalls are reported to the leader */
+#define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
 
-/* From the owner to the thread. A newer order replaces an older one. */
-struct order {
+/* From the owner to the thread. A newer instruction replaces an older one. */
+struct instruction {
     bool given;
     uint64_t session; /* 0: nothing is to be renewed */
     struct lease lease;
@@ -21,8 +21,8 @@ struct order {
 };
 
 /* From the thread to the owner. A newer result replaces an older one. */
-struct news {
-    uint64_t session; /* that they are about */
+struct result {
+    uint64_t session; /* that it concerns */
     struct lease lease;
     Brood__LeaseGrant *grant; /* NULL: none */
     bool refused;
@@ -40,56 +40,57 @@ struct renewer {
     struct lease lease;
     uint64_t session;
     int socket;
-    uv_async_t ordered;
+    uv_async_t instructed;
     /* The owner's. */
     struct renewer_hooks hooks;
-    uint64_t begun; /* the session of the last order */
+    uint64_t begun; /* the session of the last instruction */
     bool closed;
-    uv_async_t heard;
+    uv_async_t notified;
     /* Shared. */
     GMutex mutex; /* never held across a blocking call */
-    struct order order;
-    struct news news;
+    struct instruction instruction;
+    struct result result;
     struct pulse pulse; /* of the owner's loop */
 };
 
 /* ---------------------------------------------------------------- to the owner */
 
-static void news_clear(struct news *news)
+static void result_clear(struct result *result)
 {
-    message_free(news->grant);
-    g_free(news->failed);
-    g_free(news->server);
-    *news = (struct news){.session = 0};
+    message_free(result->grant);
+    g_free(result->failed);
+    g_free(result->server);
+    *result = (struct result){.session = 0};
 }
 
-static void tell(struct renewer *renewer, struct news news)
+static void notify_owner(struct renewer *renewer, struct result result)
 {
-    news.session = renewer->session;
-    news.lease = renewer->lease;
+    result.session = renewer->session;
+    result.lease = renewer->lease;
     g_mutex_lock(&renewer->mutex);
-    struct news former = renewer->news;
-    renewer->news = news;
+    struct result previous = renewer->result;
+    renewer->result = result;
     g_mutex_unlock(&renewer->mutex);
-    news_clear(&former);
-    uv_async_send(&renewer->heard);
+    result_clear(&previous);
+    uv_async_send(&renewer->notified);
 }
 
-static void on_heard(uv_async_t *async)
+static void on_notified(uv_async_t *async)
 {
     struct renewer *renewer = async->data;
     const struct renewer_hooks *hooks = &renewer->hooks;
     g_mutex_lock(&renewer->mutex);
-    struct news news = renewer->news;
-    renewer->news = (struct news){.session = 0};
+    struct result result = renewer->result;
+    renewer->result = (struct result){.session = 0};
     pulse_answer(&renewer->pulse);
     g_mutex_unlock(&renewer->mutex);
-    if (!renewer->closed && news.session != 0 && news.session == renewer->begun) {
-        if (news.grant != NULL) hooks->granted(&news.lease, news.grant, news.server, hooks->data);
-        if (news.failed != NULL) hooks->failed(news.server, news.failed, hooks->data);
-        if (news.refused) hooks->refused(hooks->data);
+    if (!renewer->closed && result.session != 0 && result.session == renewer->begun) {
+        if (result.grant != NULL)
+            hooks->granted(&result.lease, result.grant, result.server, hooks->data);
+        if (result.failed != NULL) hooks->failed(result.server, result.failed, hooks->data);
+        if (result.refused) hooks->refused(hooks->data);
     }
-    news_clear(&news);
+    result_clear(&result);
 }
 
 /* ---------------------------------------------------------------- renewals */
@@ -101,8 +102,8 @@ static void stop(struct renewer *renewer)
     renewer->lease.sent_ms = renewer->lease.second_ms = 0;
 }
 
-static void take_grant(struct renewer *renewer, const struct request_slot *slot,
-                       Brood__LeaseGrant *grant)
+static void apply_grant(struct renewer *renewer, const struct request_slot *slot,
+                        Brood__LeaseGrant *grant)
 {
     uint64_t now_ms = clock_boot_ms();
     uint64_t lease_ms = (uint64_t)grant->lease_ms, budget_ms = (uint64_t)grant->kill_budget_ms;
@@ -125,39 +126,39 @@ static void take_grant(struct renewer *renewer, const struct request_slot *slot,
     if (!g_str_equal(server, endpoints_current(renewer->servers)))
         renewer->lease.renew_at_ms -=
             MIN(renewer->lease.renew_at_ms, lease_try_ms(&renewer->lease) / 2);
-    tell(renewer, (struct news){.grant = grant, .server = server});
+    notify_owner(renewer, (struct result){.grant = grant, .server = server});
 }
 
 /* No retry is scheduled while the other request is still in flight. */
-static void take_failure(struct renewer *renewer, const struct request_slot *slot,
-                         const struct call_response *answer)
+static void handle_failure(struct renewer *renewer, const struct request_slot *slot,
+                           const struct call_response *response)
 {
     uint64_t wait_ms = 0;
     if (!slot->is_hedge) {
         char *server = g_strdup(endpoints_current(renewer->servers));
         wait_ms = endpoints_failed(renewer->servers);
-        tell(renewer,
-             (struct news){.failed = request_slot_describe_error(answer), .server = server});
+        notify_owner(renewer, (struct result){.failed = request_slot_describe_error(response),
+                                              .server = server});
         if (renewer->second.call == NULL) request_slot_cancel(&renewer->second);
     }
     if (renewer->first.call != NULL || renewer->second.call != NULL) return;
-    trace_note(TRACE_LEASE, "not renewed status=%u", answer->status);
+    trace_note(TRACE_LEASE, "not renewed status=%u", response->status);
     lease_failed(&renewer->lease, clock_boot_ms(), wait_ms);
 }
 
-static void on_renewed(struct request_slot *slot, struct call_response *answer)
+static void on_renewed(struct request_slot *slot, struct call_response *response)
 {
     struct renewer *renewer = slot->owner;
-    const Brood__LeaseGrant *grant = answer->message;
+    const Brood__LeaseGrant *grant = response->message;
     if (grant != NULL && grant->lease_ms > 0) {
-        take_grant(renewer, slot, g_steal_pointer(&answer->message));
-    } else if (answer->status == 409) {
+        apply_grant(renewer, slot, g_steal_pointer(&response->message));
+    } else if (response->status == 409) {
         trace_note(TRACE_LEASE, "refused");
         stop(renewer);
-        tell(renewer, (struct news){.refused = true});
+        notify_owner(renewer, (struct result){.refused = true});
         renewer->session = 0;
     } else {
-        take_failure(renewer, slot, answer);
+        handle_failure(renewer, slot, response);
     }
     if (renewer->session != 0)
         deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
@@ -171,8 +172,8 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     uint64_t silent_ms = pulse_ask(&renewer->pulse, now_ms);
     bool has_stopped = pulse_has_stopped(&renewer->pulse, now_ms);
     g_mutex_unlock(&renewer->mutex);
-    uv_async_send(&renewer->heard);
-    request->has_stalled_ms = silent_ms >= TOLD_MS;
+    uv_async_send(&renewer->notified);
+    request->has_stalled_ms = silent_ms >= REPORTED_STALL_MS;
     request->stalled_ms = (int64_t)silent_ms;
     if (has_stopped && !waits_any_uninterruptible()) warden_tell_hanging(renewer->socket);
 }
@@ -186,7 +187,7 @@ static void send_renewal(struct request_slot *slot)
     request.session = renewer->session;
     add_pulse(renewer, &request);
     request.waited_ms = (int64_t)waits_longest(waits_for);
-    request.has_waited_ms = request.waited_ms >= TOLD_MS;
+    request.has_waited_ms = request.waited_ms >= REPORTED_STALL_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
     request_slot_send(slot, "POST", "/lease", &request.base, lease_try_ms(&renewer->lease));
 }
@@ -200,7 +201,7 @@ static void send_first(void *data)
     send_renewal(slot);
 }
 
-/* The first has not answered in half of its time. */
+/* The first request has had no response within half of its timeout. */
 static void send_second(void *data)
 {
     struct request_slot *slot = data;
@@ -212,61 +213,61 @@ static void send_second(void *data)
     send_renewal(slot);
 }
 
-/* ---------------------------------------------------------------- orders */
+/* ---------------------------------------------------------- instructions */
 
 static void close_parts(struct renewer *renewer)
 {
     request_slot_close(&renewer->first);
     request_slot_close(&renewer->second);
     client_close(g_steal_pointer(&renewer->client), NULL, NULL);
-    uv_close((uv_handle_t *)&renewer->ordered, NULL);
+    uv_close((uv_handle_t *)&renewer->instructed, NULL);
 }
 
-static void on_ordered(uv_async_t *async)
+static void on_instruction(uv_async_t *async)
 {
     struct renewer *renewer = async->data;
     g_mutex_lock(&renewer->mutex);
-    struct order order = renewer->order;
-    renewer->order = (struct order){.given = false};
+    struct instruction instruction = renewer->instruction;
+    renewer->instruction = (struct instruction){.given = false};
     g_mutex_unlock(&renewer->mutex);
-    if (order.servers != NULL) {
-        endpoints_update(renewer->servers, (const char *const *)order.servers,
-                         g_strv_length(order.servers));
-        g_strfreev(order.servers);
+    if (instruction.servers != NULL) {
+        endpoints_update(renewer->servers, (const char *const *)instruction.servers,
+                         g_strv_length(instruction.servers));
+        g_strfreev(instruction.servers);
     }
-    if (order.close) {
+    if (instruction.close) {
         close_parts(renewer);
-    } else if (order.given) {
+    } else if (instruction.given) {
         stop(renewer);
-        renewer->session = order.session;
-        renewer->lease = order.lease;
-        if (order.session != 0)
+        renewer->session = instruction.session;
+        renewer->lease = instruction.lease;
+        if (instruction.session != 0)
             deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
     }
 }
 
-static void give_order(struct renewer *renewer, uint64_t session, const struct lease *lease)
+static void send_instruction(struct renewer *renewer, uint64_t session, const struct lease *lease)
 {
     renewer->begun = session;
-    if (session != 0) uv_ref((uv_handle_t *)&renewer->heard);
-    else uv_unref((uv_handle_t *)&renewer->heard); /* let the owner's loop end */
+    if (session != 0) uv_ref((uv_handle_t *)&renewer->notified);
+    else uv_unref((uv_handle_t *)&renewer->notified); /* let the owner's loop end */
     g_mutex_lock(&renewer->mutex);
-    renewer->order.given = true;
-    renewer->order.session = session;
-    if (lease != NULL) renewer->order.lease = *lease;
+    renewer->instruction.given = true;
+    renewer->instruction.session = session;
+    if (lease != NULL) renewer->instruction.lease = *lease;
     g_mutex_unlock(&renewer->mutex);
-    uv_async_send(&renewer->ordered);
+    uv_async_send(&renewer->instructed);
 }
 
 void renewer_begin(struct renewer *renewer, uint64_t session, const struct lease *lease)
 {
     g_assert(session != 0 && !renewer->closed);
-    give_order(renewer, session, lease);
+    send_instruction(renewer, session, lease);
 }
 
 void renewer_stop(struct renewer *renewer)
 {
-    give_order(renewer, 0, NULL);
+    send_instruction(renewer, 0, NULL);
 }
 
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count)
@@ -275,11 +276,11 @@ void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t c
     for (size_t i = 0; i < count; i++)
         copy[i] = g_strdup(servers[i]);
     g_mutex_lock(&renewer->mutex);
-    char **former = renewer->order.servers;
-    renewer->order.servers = copy;
+    char **previous = renewer->instruction.servers;
+    renewer->instruction.servers = copy;
     g_mutex_unlock(&renewer->mutex);
-    g_strfreev(former);
-    uv_async_send(&renewer->ordered);
+    g_strfreev(previous);
+    uv_async_send(&renewer->instructed);
 }
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -301,7 +302,7 @@ static void open_slot(struct renewer *renewer, struct request_slot *slot, bool s
 static void renewer_free(uv_handle_t *handle)
 {
     struct renewer *renewer = handle->data;
-    news_clear(&renewer->news);
+    result_clear(&renewer->result);
     endpoints_free(renewer->servers);
     g_mutex_clear(&renewer->mutex);
     g_free(renewer->node);
@@ -329,12 +330,12 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     endpoints_spread(renewer->servers, node);
     renewer->socket = socket;
     renewer->hooks = *hooks;
-    renewer->ordered.data = renewer->heard.data = renewer;
+    renewer->instructed.data = renewer->notified.data = renewer;
     open_slot(renewer, &renewer->first, false, send_first);
     open_slot(renewer, &renewer->second, true, send_second);
-    uv_async_init(loop_thread_loop(thread), &renewer->ordered, on_ordered);
-    uv_async_init(owner, &renewer->heard, on_heard);
-    uv_unref((uv_handle_t *)&renewer->heard);
+    uv_async_init(loop_thread_loop(thread), &renewer->instructed, on_instruction);
+    uv_async_init(owner, &renewer->notified, on_notified);
+    uv_unref((uv_handle_t *)&renewer->notified);
     if (loop_thread_run(thread, error)) return renewer;
     renewer_close(renewer);
     return NULL;
@@ -345,9 +346,9 @@ void renewer_close(struct renewer *renewer)
     if (renewer == NULL) return;
     renewer->closed = true;
     g_mutex_lock(&renewer->mutex);
-    renewer->order.close = true;
+    renewer->instruction.close = true;
     g_mutex_unlock(&renewer->mutex);
-    uv_async_send(&renewer->ordered);
+    uv_async_send(&renewer->instructed);
     loop_thread_join(renewer->thread);
-    uv_close((uv_handle_t *)&renewer->heard, renewer_free);
+    uv_close((uv_handle_t *)&renewer->notified, renewer_free);
 }

@@ -18,16 +18,15 @@
 /* Called in the owner's loop, about the session that was begun last. Arguments are borrowed. */
 struct renewer_hooks {
     void *data;
-    /* `server` ("http://host:port") has extended the lease. The warden has been told. */
+    /* `server` ("http://host:port") has extended the lease. The warden has been notified. */
     void (*granted)(const struct lease *lease, const Brood__LeaseGrant *grant, const char *server,
                     void *data);
-    void (*refused)(void *data); /* the session is over; nothing more is asked for it */
+    void (*refused)(void *data); /* the session is over, and is no longer renewed */
     void (*failed)(const char *server, const char *why, void *data); /* it is tried again */
 };
 
 struct renewer;
-/* `servers`: as endpoints_new takes them; `socket`: WARDEN_LEASE_FD, which stays the caller's, or
- * -1. */
+/* `servers`: as for endpoints_new. `socket`: WARDEN_LEASE_FD, which stays the caller's, or -1. */
 struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_watch *tls,
                              const char *token, const char *node, int socket,
                              const struct renewer_hooks *hooks, GError **error);
@@ -37,7 +36,7 @@ void renewer_close(struct renewer *renewer);
 /* Renews for this session from now on, beginning at once. `lease` is what is known of it. */
 void renewer_begin(struct renewer *renewer, uint64_t session, const struct lease *lease);
 void renewer_stop(struct renewer *renewer);
-/* Where to ask: as endpoints_update takes them. */
+/* Replaces the list of servers, as endpoints_update does. */
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count);
 
 #endif

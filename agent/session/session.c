@@ -12,58 +12,58 @@
 #define POLL_WAIT_MAX_MS 30000
 #define SLACK_MIN_MS 1000
 #define WHOLE_MS 10000    /* for all assignments, which may be megabytes */
-#define LARGE_COUNT 100   /* assignments in one answer */
-#define POLL_PAUSE_MS 100 /* after an answer that was of no use */
+#define LARGE_COUNT 100   /* assignments in one response */
+#define POLL_PAUSE_MS 100 /* after an unusable response */
 #define REPORT_TIMEOUT_MS 2000
 #define REFUSED_RETRY_MS 1000
-#define UNREAD_RETRY_MS 5 /* no event tells when the warden has read everything */
+#define UNREAD_RETRY_MS 5 /* no event signals that the warden has read everything */
 
 struct session {
     uv_loop_t *loop;
     struct client *client;
     struct endpoints *servers;      /* for requests to the leader */
-    struct endpoints *poll_servers; /* for polls, which any server answers */
-    char *known_servers;            /* as the cluster said last; NULL: it has not */
+    struct endpoints *poll_servers; /* for polls, which any server handles */
+    char *known_servers;            /* as last received from the cluster; NULL: never */
     char *node;
     struct reports *reports;
     struct session_hooks hooks;
     struct lease lease;
     struct renewer *renewer;
     struct request_slot registering, polling, reporting;
-    struct deadline poll_begins; /* by when the answer to a poll must begin */
+    struct deadline poll_begins; /* by when the response to a poll must begin */
     struct deadline renewals_begin, leave_limit;
     uint64_t id;              /* of the session; 0: not registered */
-    uint64_t index;           /* of the assignments that were taken; 0: none in this session */
-    uint64_t min_index;       /* answers below it are old */
+    uint64_t index;           /* of the assignments last applied; 0: none in this session */
+    uint64_t min_index;       /* responses below it are stale */
     uint64_t polled_index;    /* min_index, as the last poll has stated it */
     uint64_t behind;          /* the newest assignment that we know of and have not got */
-    uint64_t report_due_ms;   /* the earliest asked for during the last report; 0: none */
+    uint64_t report_due_ms;   /* the earliest deadline requested during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
-    uint64_t polled_ms;       /* when assignments were last asked for */
-    uint64_t conflict_logged_ms, silence_logged_ms;
+    uint64_t polled_ms;       /* when the last poll was sent */
+    uint64_t conflict_logged_ms, failure_logged_ms;
     bool holding, leaving;
-    bool report_failed; /* the last one: it waits for another try */
-    bool told;          /* the leader knows of the leave */
+    bool report_failed;      /* the last one: it waits for another try */
+    bool leave_acknowledged; /* the leader knows of the leave */
 };
 
 /* ----------------------------------------------------------------- requests */
 
-static void log_silence(struct session *session, const char *what, const char *server,
+static void log_failure(struct session *session, const char *what, const char *server,
                         const char *why)
 {
     uint64_t now_ms = clock_boot_ms();
-    if (session->silence_logged_ms != 0 && now_ms - session->silence_logged_ms <= LOG_AGAIN_MS)
+    if (session->failure_logged_ms != 0 && now_ms - session->failure_logged_ms <= LOG_AGAIN_MS)
         return;
-    session->silence_logged_ms = now_ms;
+    session->failure_logged_ms = now_ms;
     g_warning("%s failed server=%s why=%s", what, server, why);
 }
 
 /* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
 static uint64_t fail_over(struct request_slot *slot, const char *what,
-                          const struct call_response *answer)
+                          const struct call_response *response)
 {
-    g_autofree char *why = request_slot_describe_error(answer);
-    log_silence(slot->owner, what, endpoints_current(slot->endpoints), why);
+    g_autofree char *why = request_slot_describe_error(response);
+    log_failure(slot->owner, what, endpoints_current(slot->endpoints), why);
     return endpoints_failed(slot->endpoints);
 }
 
@@ -75,7 +75,7 @@ static void session_finish_leave(struct session *session)
     renewer_stop(session->renewer); /* a refused renewal would register the node again */
     request_slot_cancel(&session->polling);
     request_slot_cancel(&session->reporting);
-    session->hooks.left(session->told, session->hooks.data);
+    session->hooks.left(session->leave_acknowledged, session->hooks.data);
 }
 
 /* The session is over: register again. */
@@ -91,7 +91,7 @@ static void session_lost(struct session *session, const char *why)
     request_slot_schedule(&session->registering, 0);
 }
 
-static void session_take_servers(struct session *session, char **servers, size_t count)
+static void session_update_servers(struct session *session, char **servers, size_t count)
 {
     endpoints_update(session->servers, (const char *const *)servers, count);
     endpoints_update(session->poll_servers, (const char *const *)servers, count);
@@ -108,30 +108,31 @@ static void session_take_servers(struct session *session, char **servers, size_t
 
 /* ---------------------------------------------------------------- assignments */
 
-static void take_assignments(struct session *session, const Brood__Assignments *answer, bool whole)
+static void apply_assignments(struct session *session, const Brood__Assignments *assignments,
+                              bool whole)
 {
-    session->index = answer->index;
-    if (answer->index > session->min_index) session->min_index = answer->index;
-    session->hooks.assignments(answer, whole, session->hooks.data);
+    session->index = assignments->index;
+    if (assignments->index > session->min_index) session->min_index = assignments->index;
+    session->hooks.assignments(assignments, whole, session->hooks.data);
 }
 
 /* The long poll timed out with no change. */
-static bool is_quiet(const struct session *session, const Brood__Assignments *answer)
+static bool is_quiet(const struct session *session, const Brood__Assignments *assignments)
 {
-    return answer->session == session->id && session->index > 0 &&
-           answer->index == session->index && answer->n_assignments == 0;
+    return assignments->session == session->id && session->index > 0 &&
+           assignments->index == session->index && assignments->n_assignments == 0;
 }
 
 /* Is it for this session, and at least as new as what we know? */
-static bool is_usable(const struct session *session, const Brood__Assignments *answer)
+static bool is_usable(const struct session *session, const Brood__Assignments *assignments)
 {
-    return answer->session == session->id && answer->index >= session->min_index &&
-           answer->index >= session->index;
+    return assignments->session == session->id && assignments->index >= session->min_index &&
+           assignments->index >= session->index;
 }
 
-static void poll_after_old_answer(struct session *session, uint64_t index)
+static void poll_after_stale_response(struct session *session, uint64_t index)
 {
-    /* It was as new as asked for, and a report has overtaken it: no fault of its server. */
+    /* It was as new as requested, but a report has overtaken it: its server is not at fault. */
     if (index >= session->polled_index && index < session->min_index) {
         request_slot_schedule(&session->polling, 0);
         return;
@@ -142,25 +143,25 @@ static void poll_after_old_answer(struct session *session, uint64_t index)
     request_slot_schedule(&session->polling, POLL_PAUSE_MS);
 }
 
-static void on_assignments(struct request_slot *slot, struct call_response *answer)
+static void on_assignments(struct request_slot *slot, struct call_response *response)
 {
     struct session *session = slot->owner;
-    Brood__Assignments *assignments = g_steal_pointer(&answer->message);
+    Brood__Assignments *assignments = g_steal_pointer(&response->message);
     bool whole = session->index == 0;
     if (assignments == NULL) {
-        request_slot_schedule(slot, fail_over(slot, "fetching assignments", answer));
+        request_slot_schedule(slot, fail_over(slot, "fetching assignments", response));
     } else if (assignments->session > session->id) {
         session_lost(session, "another registration has taken its place");
     } else if (is_quiet(session, assignments)) {
         endpoints_succeeded(slot->endpoints);
-        /* Do not spin on a server that answers at once. */
+        /* Do not spin on a server that responds at once. */
         request_slot_schedule(
             slot, clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
-        poll_after_old_answer(session, assignments->index);
+        poll_after_stale_response(session, assignments->index);
     } else {
         endpoints_succeeded(slot->endpoints);
-        take_assignments(session, assignments, whole);
+        apply_assignments(session, assignments, whole);
         if (session->id != 0 && !session->holding) request_slot_schedule(slot, 0);
     }
     if (assignments == NULL) return;
@@ -197,7 +198,7 @@ static void session_poll(void *data)
     request_slot_send(slot, "GET", path, NULL, wait_ms + slack_ms);
 }
 
-static void ask_another(struct session *session)
+static void poll_next_server(struct session *session)
 {
     request_slot_cancel(&session->polling);
     endpoints_failed(session->poll_servers);
@@ -211,11 +212,11 @@ static void session_poll_is_late(void *data)
     const struct client_call *call = session->polling.call;
     if (call == NULL || client_call_status(call) != 0) return;
     g_message("asking another server for assignments: the last one does not answer");
-    ask_another(session);
+    poll_next_server(session);
 }
 
-/* The leader knows of an assignment that we have not got. That is normal for a moment; when it is
- * still so at the next renewal, the server that we ask is behind. */
+/* The leader knows of an assignment that we have not received. That is normal for a moment; if it
+ * is still so at the next renewal, the server that we poll is behind. */
 static void session_note_newest(struct session *session, uint64_t index)
 {
     if (index <= session->index || session->index == 0 || session->holding) {
@@ -229,7 +230,7 @@ static void session_note_newest(struct session *session, uint64_t index)
     g_message("asking another server for assignments known=%" PRIu64 " newest=%" PRIu64,
               session->index, index);
     if (index > session->min_index) session->min_index = index;
-    ask_another(session);
+    poll_next_server(session);
 }
 
 /* ---------------------------------------------------------------- reports */
@@ -240,7 +241,7 @@ static void reported(struct session *session, uint64_t index)
     endpoints_succeeded(session->reporting.endpoints);
     session->report_failed = false;
     if (index > session->min_index) session->min_index = index;
-    if (session->leaving) session->told = true;
+    if (session->leaving) session->leave_acknowledged = true;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
 }
 
@@ -255,10 +256,10 @@ static void report_by(struct session *session, uint64_t due_ms)
         deadline_set(next, due_ms);
 }
 
-static void on_reported(struct request_slot *slot, struct call_response *answer)
+static void on_reported(struct request_slot *slot, struct call_response *response)
 {
     struct session *session = slot->owner;
-    const Brood__ReportResponse *result = answer->message;
+    const Brood__ReportResponse *result = response->message;
     if (result != NULL) {
         reported(session, result->index);
         if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
@@ -266,15 +267,15 @@ static void on_reported(struct request_slot *slot, struct call_response *answer)
         return;
     }
     reports_failed(session->reports);
-    if (answer->status == 409) {
-        if (session->leaving && session->told)
+    if (response->status == 409) {
+        if (session->leaving && session->leave_acknowledged)
             session_finish_leave(session); /* the first batch has ended the session */
         else session_lost(session, "a report was refused");
         return;
     }
-    uint64_t wait_ms = fail_over(slot, "a report", answer);
+    uint64_t wait_ms = fail_over(slot, "a report", response);
     session->report_failed = true;
-    bool refused = answer->status != 0 && answer->status < 500;
+    bool refused = response->status != 0 && response->status < 500;
     request_slot_schedule(slot, refused ? REFUSED_RETRY_MS : wait_ms);
 }
 
@@ -338,10 +339,10 @@ static void on_granted(const struct lease *lease, const Brood__LeaseGrant *grant
     struct session *session = data;
     session->lease = *lease;
     endpoints_select(session->servers, server);
-    if (session->silence_logged_ms != 0) try_again(session);
-    session->silence_logged_ms = 0;
+    if (session->failure_logged_ms != 0) try_again(session);
+    session->failure_logged_ms = 0;
     session->hooks.lease(lease, session->hooks.data);
-    session_take_servers(session, grant->servers, grant->n_servers);
+    session_update_servers(session, grant->servers, grant->n_servers);
     session_note_newest(session, grant->assignments_index);
 }
 
@@ -352,7 +353,7 @@ static void on_refused(void *data)
 
 static void on_renewal_failed(const char *server, const char *why, void *data)
 {
-    log_silence(data, "renewal", server, why);
+    log_failure(data, "renewal", server, why);
 }
 
 /* ---------------------------------------------------------------- registration */
@@ -371,50 +372,50 @@ static void begin_renewals(void *data)
     if (!waits) renewer_begin(session->renewer, session->id, &session->lease);
 }
 
-static void take_registration(struct session *session, const Brood__AgentRegistered *answer)
+static void apply_registration(struct session *session, const Brood__AgentRegistered *registered)
 {
-    session->id = answer->session;
+    session->id = registered->session;
     session->index = 0;
-    session->min_index = answer->index;
+    session->min_index = registered->index;
     session->behind = 0;
     session->report_sequence = 0;
-    session->silence_logged_ms = 0;
+    session->failure_logged_ms = 0;
     g_message("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
-              answer->session, answer->n_adopt, answer->n_kill);
-    session_take_servers(session, answer->servers, answer->n_servers);
-    lease_configure(&session->lease, clock_boot_ms(), (uint64_t)answer->lease_ms,
-                    (uint64_t)answer->kill_budget_ms);
+              registered->session, registered->n_adopt, registered->n_kill);
+    session_update_servers(session, registered->servers, registered->n_servers);
+    lease_configure(&session->lease, clock_boot_ms(), (uint64_t)registered->lease_ms,
+                    (uint64_t)registered->kill_budget_ms);
     reports_clear(session->reports);
-    session->hooks.registered(answer, session->hooks.data);
-    renewer_set_servers(session->renewer, answer->servers, answer->n_servers);
+    session->hooks.registered(registered, session->hooks.data);
+    renewer_set_servers(session->renewer, registered->servers, registered->n_servers);
     begin_renewals(session);
     if (!session->holding) request_slot_schedule(&session->polling, 0);
     session->report_failed = false;
     session_report(session, 0);
 }
 
-static void log_conflict(struct session *session, const struct call_response *answer)
+static void log_conflict(struct session *session, const struct call_response *response)
 {
     uint64_t now_ms = clock_boot_ms();
     if (session->conflict_logged_ms != 0 && now_ms - session->conflict_logged_ms < LOG_AGAIN_MS)
         return;
-    g_autofree char *why = request_slot_describe_error(answer);
+    g_autofree char *why = request_slot_describe_error(response);
     session->conflict_logged_ms = now_ms;
     g_warning("the name is refused node=%s why=%s", session->node, why);
 }
 
-static void on_registered(struct request_slot *slot, struct call_response *answer)
+static void on_registered(struct request_slot *slot, struct call_response *response)
 {
     struct session *session = slot->owner;
-    const Brood__AgentRegistered *registered = answer->message;
+    const Brood__AgentRegistered *registered = response->message;
     if (registered != NULL && registered->session != 0 && registered->lease_ms > 0) {
         endpoints_succeeded(slot->endpoints);
-        take_registration(session, registered);
-    } else if (answer->status == 409 || answer->status == 400) {
-        log_conflict(session, answer);
+        apply_registration(session, registered);
+    } else if (response->status == 409 || response->status == 400) {
+        log_conflict(session, response);
         request_slot_schedule(slot, CONFLICT_RETRY_MS);
     } else {
-        request_slot_schedule(slot, fail_over(slot, "registration", answer));
+        request_slot_schedule(slot, fail_over(slot, "registration", response));
     }
 }
 

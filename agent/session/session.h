@@ -12,18 +12,18 @@
 #include <stdint.h>
 #include <uv.h>
 
-/* Answers are borrowed for the time of the call. */
+/* Messages are borrowed for the duration of the call. */
 struct session_hooks {
     void *data;
     /* Builds the registration. The session frees it. */
     Brood__AgentRegistration *(*describe)(void *data);
     /* Registered: kill what belongs elsewhere, and put all statuses into the reports again. */
-    void (*registered)(const Brood__AgentRegistered *answer, void *data);
+    void (*registered)(const Brood__AgentRegistered *registered, void *data);
     void (*lease)(const struct lease *lease, void *data); /* extended; the warden knows */
-    void (*assignments)(const Brood__Assignments *answer, bool whole, void *data);
+    void (*assignments)(const Brood__Assignments *assignments, bool whole, void *data);
     void (*ended_known)(const Brood__ChildStatus *status,
-                        void *data);     /* an end has been reported */
-    void (*left)(bool told, void *data); /* after session_leave */
+                        void *data);             /* an end has been reported */
+    void (*left)(bool acknowledged, void *data); /* after session_leave */
     /* The cluster has other servers than before: "host:port,host:port". May be NULL. */
     void (*servers)(const char *servers, void *data);
     bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
@@ -37,15 +37,15 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
                              GError **error);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);
-/* The newest revision that any server has told it of; 0: none has yet. */
+/* The newest revision received from any server; 0: none yet. */
 uint64_t session_newest_index(const struct session *session);
 /* As endpoints_urls, of the servers; first that which gave the last assignments. */
 char **session_urls(const struct session *session, const char *path);
 /* Freed by the loop's later turns, which must still be run. No hook is called any more. */
 void session_close(struct session *session);
 
-/* Begins; registers until a server takes it, and again whenever the session is over. `lease` is
- * what is known of an earlier one. */
+/* Starts the session: registers until a server accepts, and again whenever the session is over.
+ * `lease` is what is known of an earlier one. */
 void session_start(struct session *session, const struct lease *lease);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */

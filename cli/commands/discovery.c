@@ -364,7 +364,7 @@ int template_command(int argc, char **argv)
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL || (exit_code = read_arguments(&line, &writer)) != EXIT_DONE) return exit_code;
     struct view_options servers = service_begin(api);
-    servers.heard = on_heard;
+    servers.updated = on_heard;
     servers.data = &writer;
     struct view *view = view_open(&servers);
     writer.source = view_source(view);

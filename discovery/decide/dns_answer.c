@@ -15,7 +15,7 @@
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(ldns_pkt, ldns_pkt_free)
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(ldns_rdf, ldns_rdf_deep_free)
 
-struct reply {
+struct response {
     const struct dns_query *query;
     ldns_pkt *packet;
     size_t size_max;
@@ -26,23 +26,23 @@ struct reply {
 /* ---------------------------------------------------------------- records */
 
 /* Takes ownership of `data`, its first field. The packet owns the record. */
-static ldns_rr *add_record(struct reply *reply, ldns_pkt_section section, const ldns_rdf *owner,
-                           ldns_rr_type type, ldns_rdf *data)
+static ldns_rr *add_record(struct response *response, ldns_pkt_section section,
+                           const ldns_rdf *owner, ldns_rr_type type, ldns_rdf *data)
 {
     ldns_rr *record = ldns_rr_new();
     ldns_rr_set_owner(record, ldns_rdf_clone(owner));
     ldns_rr_set_type(record, type);
-    ldns_rr_set_ttl(record, reply->query->ttl_s);
+    ldns_rr_set_ttl(record, response->query->ttl_s);
     ldns_rr_push_rdf(record, data);
-    ldns_pkt_push_rr(reply->packet, section, record);
+    ldns_pkt_push_rr(response->packet, section, record);
     return record;
 }
 
-static void add_fixed(struct reply *reply, ldns_pkt_section section, const char *text)
+static void add_fixed(struct response *response, ldns_pkt_section section, const char *text)
 {
     ldns_rr *record = NULL;
     if (ldns_rr_new_frm_str(&record, text, 0, NULL, NULL) == LDNS_STATUS_OK)
-        ldns_pkt_push_rr(reply->packet, section, record);
+        ldns_pkt_push_rr(response->packet, section, record);
 }
 
 /* A member's address as the data of an A or AAAA record, or of a CNAME if it is a host's name. NULL
@@ -63,18 +63,18 @@ static ldns_rdf *read_address(const char *address, ldns_rr_type *type)
 }
 
 /* A CNAME must be alone at its name, so a group has none. */
-static void add_address(struct reply *reply, const Brood__Name *member, enum members_of kind)
+static void add_address(struct response *response, const Brood__Name *member, enum members_of kind)
 {
     ldns_rr_type type;
     g_autoptr(ldns_rdf) address = read_address(member->address, &type);
     if (address == NULL) return;
-    bool asked = reply->type == type || reply->type == LDNS_RR_TYPE_ANY;
-    if (type == LDNS_RR_TYPE_CNAME ? kind == MEMBERS_OF_NAME : asked)
-        add_record(reply, LDNS_SECTION_ANSWER, reply->owner, type, g_steal_pointer(&address));
+    bool wanted = response->type == type || response->type == LDNS_RR_TYPE_ANY;
+    if (type == LDNS_RR_TYPE_CNAME ? kind == MEMBERS_OF_NAME : wanted)
+        add_record(response, LDNS_SECTION_ANSWER, response->owner, type, g_steal_pointer(&address));
 }
 
 /* `label` NULL: its only port. */
-static void add_service(struct reply *reply, const Brood__Name *member, const char *label)
+static void add_service(struct response *response, const Brood__Name *member, const char *label)
 {
     if (label == NULL && member->n_ports == 1) label = member->ports[0]->key;
     uint16_t port = label != NULL ? member_port(member, label) : 0;
@@ -87,13 +87,13 @@ static void add_service(struct reply *reply, const Brood__Name *member, const ch
         type == LDNS_RR_TYPE_CNAME ? g_steal_pointer(&address) : ldns_dname_new_frm_str(own);
     if (target == NULL) return; /* "a..b" is a name, but not in DNS */
     const uint16_t priority = 1, weight = 1;
-    ldns_rr *record = add_record(reply, LDNS_SECTION_ANSWER, reply->owner, LDNS_RR_TYPE_SRV,
+    ldns_rr *record = add_record(response, LDNS_SECTION_ANSWER, response->owner, LDNS_RR_TYPE_SRV,
                                  ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, priority));
     ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, weight));
     ldns_rr_push_rdf(record, ldns_native2rdf_int16(LDNS_RDF_TYPE_INT16, port));
     ldns_rr_push_rdf(record, target);
     if (address != NULL)
-        add_record(reply, LDNS_SECTION_ADDITIONAL, target, type, g_steal_pointer(&address));
+        add_record(response, LDNS_SECTION_ADDITIONAL, target, type, g_steal_pointer(&address));
 }
 
 /* ---------------------------------------------------------------- names */
@@ -136,21 +136,21 @@ static struct subject read_subject(char *text)
     return subject;
 }
 
-static void add_members(struct reply *reply, const struct subject *subject, enum members_of kind,
-                        const struct members *members)
+static void add_members(struct response *response, const struct subject *subject,
+                        enum members_of kind, const struct members *members)
 {
     g_autoptr(GHashTable) addresses = g_hash_table_new(g_str_hash, g_str_equal);
     if (subject->has_protocol && subject->label == NULL) return;
     for (size_t i = 0; i < members->count; i++) {
-        const Brood__Name *member = members->ready[(reply->query->turn + i) % members->count];
-        if (ldns_pkt_ancount(reply->packet) > reply->size_max / RECORD_BYTES_MIN) return;
-        if (reply->type == LDNS_RR_TYPE_SRV) add_service(reply, member, subject->label);
+        const Brood__Name *member = members->ready[(response->query->turn + i) % members->count];
+        if (ldns_pkt_ancount(response->packet) > response->size_max / RECORD_BYTES_MIN) return;
+        if (response->type == LDNS_RR_TYPE_SRV) add_service(response, member, subject->label);
         else if (!subject->has_protocol && g_hash_table_add(addresses, member->address))
-            add_address(reply, member, kind);
+            add_address(response, member, kind);
     }
 }
 
-static ldns_pkt_rcode answer_subject(struct reply *reply, const struct subject *subject,
+static ldns_pkt_rcode answer_subject(struct response *response, const struct subject *subject,
                                      const struct members_source *source)
 {
     if (!name_is_valid(subject->name)) return LDNS_RCODE_NXDOMAIN;
@@ -166,25 +166,25 @@ static ldns_pkt_rcode answer_subject(struct reply *reply, const struct subject *
     case MEMBERS_UNKNOWN: return LDNS_RCODE_SERVFAIL;
     case MEMBERS_DENIED: return LDNS_RCODE_REFUSED;
     case MEMBERS_ABSENT: return denied ? LDNS_RCODE_REFUSED : LDNS_RCODE_NXDOMAIN;
-    case MEMBERS_FOUND: add_members(reply, subject, kind, &members); break;
+    case MEMBERS_FOUND: add_members(response, subject, kind, &members); break;
     }
     return LDNS_RCODE_NOERROR;
 }
 
-static ldns_pkt_rcode answer_name(struct reply *reply, const struct members_source *source)
+static ldns_pkt_rcode answer_name(struct response *response, const struct members_source *source)
 {
-    g_autofree char *spelled = ldns_rdf2str(reply->owner);
+    g_autofree char *spelled = ldns_rdf2str(response->owner);
     g_autofree char *text = g_ascii_strdown(spelled != NULL ? spelled : "", -1);
     if (strcmp(text, ZONE) == 0) {
-        if (reply->type == LDNS_RR_TYPE_SOA) add_fixed(reply, LDNS_SECTION_ANSWER, SOA);
-        if (reply->type == LDNS_RR_TYPE_NS) add_fixed(reply, LDNS_SECTION_ANSWER, NS);
+        if (response->type == LDNS_RR_TYPE_SOA) add_fixed(response, LDNS_SECTION_ANSWER, SOA);
+        if (response->type == LDNS_RR_TYPE_NS) add_fixed(response, LDNS_SECTION_ANSWER, NS);
         return LDNS_RCODE_NOERROR;
     }
     if (!cut_suffix(text, "." ZONE)) return LDNS_RCODE_REFUSED;
     /* NXDOMAIN would tell a resolver that nothing is below these (RFC 8020). */
     if (strcmp(text, "name") == 0 || strcmp(text, "group") == 0) return LDNS_RCODE_NOERROR;
     struct subject subject = read_subject(text);
-    return answer_subject(reply, &subject, source);
+    return answer_subject(response, &subject, source);
 }
 
 /* ---------------------------------------------------------------- packets */
@@ -197,35 +197,36 @@ static bool is_plain_query(const struct dns_query *query)
            LDNS_ANCOUNT(header) == 0 && LDNS_NSCOUNT(header) == 0 && LDNS_ARCOUNT(header) <= 1;
 }
 
-static ldns_pkt_rcode answer_query(struct reply *reply, const struct members_source *source)
+static ldns_pkt_rcode answer_query(struct response *response, const struct members_source *source)
 {
-    const struct dns_query *query = reply->query;
-    g_autoptr(ldns_pkt) asked = NULL;
+    const struct dns_query *query = response->query;
+    g_autoptr(ldns_pkt) request = NULL;
     if (LDNS_OPCODE_WIRE(query->bytes) != LDNS_PACKET_QUERY) return LDNS_RCODE_NOTIMPL;
     if (!is_plain_query(query) ||
-        ldns_wire2pkt(&asked, query->bytes, query->size) != LDNS_STATUS_OK)
+        ldns_wire2pkt(&request, query->bytes, query->size) != LDNS_STATUS_OK)
         return LDNS_RCODE_FORMERR;
-    ldns_rr *question = ldns_rr_clone(ldns_rr_list_rr(ldns_pkt_question(asked), 0));
-    ldns_pkt_push_rr(reply->packet, LDNS_SECTION_QUESTION, question);
-    reply->owner = ldns_rr_owner(question);
-    reply->type = ldns_rr_get_type(question);
-    if (ldns_pkt_edns(asked)) {
-        size_t offered = MIN(ldns_pkt_edns_udp_size(asked), UDP_BYTES_MAX);
-        reply->size_max = MAX(reply->size_max, offered);
-        ldns_pkt_set_edns_udp_size(reply->packet, DNS_QUERY_BYTES_MAX);
-        ldns_pkt_set_edns_do(reply->packet, ldns_pkt_edns_do(asked));
+    ldns_rr *question = ldns_rr_clone(ldns_rr_list_rr(ldns_pkt_question(request), 0));
+    ldns_pkt_push_rr(response->packet, LDNS_SECTION_QUESTION, question);
+    response->owner = ldns_rr_owner(question);
+    response->type = ldns_rr_get_type(question);
+    if (ldns_pkt_edns(request)) {
+        size_t offered = MIN(ldns_pkt_edns_udp_size(request), UDP_BYTES_MAX);
+        response->size_max = MAX(response->size_max, offered);
+        ldns_pkt_set_edns_udp_size(response->packet, DNS_QUERY_BYTES_MAX);
+        ldns_pkt_set_edns_do(response->packet, ldns_pkt_edns_do(request));
     }
-    if (ldns_pkt_edns_version(asked) != 0) {
-        ldns_pkt_set_edns_extended_rcode(reply->packet, BADVERS_UPPER_BITS);
+    if (ldns_pkt_edns_version(request) != 0) {
+        ldns_pkt_set_edns_extended_rcode(response->packet, BADVERS_UPPER_BITS);
         return LDNS_RCODE_NOERROR;
     }
-    if (ldns_rr_get_class(question) != LDNS_RR_CLASS_IN || reply->type == LDNS_RR_TYPE_AXFR ||
-        reply->type == LDNS_RR_TYPE_IXFR)
+    if (ldns_rr_get_class(question) != LDNS_RR_CLASS_IN || response->type == LDNS_RR_TYPE_AXFR ||
+        response->type == LDNS_RR_TYPE_IXFR)
         return LDNS_RCODE_REFUSED;
-    ldns_pkt_rcode code = answer_name(reply, source);
+    ldns_pkt_rcode code = answer_name(response, source);
     if (code == LDNS_RCODE_NOERROR || code == LDNS_RCODE_NXDOMAIN) {
-        ldns_pkt_set_aa(reply->packet, true);
-        if (ldns_pkt_ancount(reply->packet) == 0) add_fixed(reply, LDNS_SECTION_AUTHORITY, SOA);
+        ldns_pkt_set_aa(response->packet, true);
+        if (ldns_pkt_ancount(response->packet) == 0)
+            add_fixed(response, LDNS_SECTION_AUTHORITY, SOA);
     }
     return code;
 }
@@ -238,43 +239,43 @@ static void keep_first(ldns_rr_list *records, size_t count)
 
 /* The additional records go first, which is no truncation (RFC 2181, section 9). Then as many
  * answers stay as fit, for clients that never try TCP. */
-static GBytes *write_within_limit(struct reply *reply)
+static GBytes *write_within_limit(struct response *response)
 {
-    ldns_pkt *packet = reply->packet;
+    ldns_pkt *packet = response->packet;
     for (;;) {
         g_autofree uint8_t *bytes = NULL;
         size_t size = 0;
         if (ldns_pkt2wire(&bytes, packet, &size) != LDNS_STATUS_OK) return NULL;
-        if (size <= reply->size_max) return g_bytes_new(bytes, size);
+        if (size <= response->size_max) return g_bytes_new(bytes, size);
         if (ldns_pkt_arcount(packet) > 0) {
             keep_first(ldns_pkt_additional(packet), 0);
             ldns_pkt_set_arcount(packet, 0);
             continue;
         }
         g_assert(ldns_pkt_ancount(packet) > 0); /* question, SOA and EDNS always fit */
-        size_t count = ldns_pkt_ancount(packet) * reply->size_max / size;
+        size_t count = ldns_pkt_ancount(packet) * response->size_max / size;
         keep_first(ldns_pkt_answer(packet), count);
         ldns_pkt_set_ancount(packet, (uint16_t)count);
-        ldns_pkt_set_tc(packet, !reply->query->over_tcp);
+        ldns_pkt_set_tc(packet, !response->query->over_tcp);
     }
 }
 
 enum dns_outcome dns_answer(const struct dns_query *query, const struct members_source *source,
-                            GBytes **answer)
+                            GBytes **encoded)
 {
     const uint8_t *header = query->bytes;
-    /* Two servers that answered answers would never stop. */
+    /* Two servers that responded to responses would never stop. */
     if (query->size < LDNS_HEADER_SIZE || LDNS_QR_WIRE(header)) return DNS_IGNORED;
     g_autoptr(ldns_pkt) packet = ldns_pkt_new();
-    struct reply reply = {query, packet,
-                          .size_max = query->over_tcp ? UINT16_MAX : UDP_PLAIN_BYTES};
+    struct response response = {query, packet,
+                                .size_max = query->over_tcp ? UINT16_MAX : UDP_PLAIN_BYTES};
     ldns_pkt_set_id(packet, LDNS_ID_WIRE(header));
     ldns_pkt_set_opcode(packet, (ldns_pkt_opcode)LDNS_OPCODE_WIRE(header));
     ldns_pkt_set_rd(packet, LDNS_RD_WIRE(header) != 0);
     ldns_pkt_set_qr(packet, true);
-    ldns_pkt_rcode code = answer_query(&reply, source);
+    ldns_pkt_rcode code = answer_query(&response, source);
     if (code == LDNS_RCODE_SERVFAIL && query->may_wait) return DNS_WAITS;
     ldns_pkt_set_rcode(packet, (uint8_t)code);
-    *answer = write_within_limit(&reply);
-    return *answer != NULL ? DNS_ANSWERED : DNS_IGNORED;
+    *encoded = write_within_limit(&response);
+    return *encoded != NULL ? DNS_ANSWERED : DNS_IGNORED;
 }

@@ -17,11 +17,11 @@ struct dns_query {
 };
 
 enum dns_outcome {
-    DNS_ANSWERED, /* `*answer` is set, and the caller frees it */
-    DNS_WAITS,    /* ask again when the source knows more */
+    DNS_ANSWERED, /* `*encoded` is set, and the caller frees it */
+    DNS_WAITS,    /* call again when the source has been updated */
     DNS_IGNORED,  /* it is not a query */
 };
 enum dns_outcome dns_answer(const struct dns_query *query, const struct members_source *source,
-                            GBytes **answer);
+                            GBytes **encoded);
 
 #endif

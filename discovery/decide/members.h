@@ -1,4 +1,4 @@
-/* members.h — who stands behind a name or a group, as DNS answers and templates ask for it. */
+/* members.h — the members of a name or a group, as DNS and templates look them up. */
 #ifndef BROOD_DISCOVERY_DECIDE_MEMBERS_H
 #define BROOD_DISCOVERY_DECIDE_MEMBERS_H
 
@@ -11,7 +11,7 @@ enum members_of { MEMBERS_OF_NAME, MEMBERS_OF_GROUP };
 
 struct members {
     enum {
-        MEMBERS_UNKNOWN, /* no server has answered yet */
+        MEMBERS_UNKNOWN, /* no server has responded yet */
         MEMBERS_DENIED,  /* the token may not read them */
         MEMBERS_ABSENT,  /* there is no such name or group */
         MEMBERS_FOUND,   /* there is, though perhaps nobody is ready */

@@ -28,13 +28,13 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return MHD_YES;
     }
     g_mutex_lock(&server->mutex);
-    struct fake_answer answer = server->handler(method, path, body->str, server->data);
+    struct fake_response handled = server->handler(method, path, body->str, server->data);
     g_mutex_unlock(&server->mutex);
     struct MHD_Response *response =
-        MHD_create_response_from_buffer(strlen(answer.text), answer.text, MHD_RESPMEM_MUST_COPY);
-    enum MHD_Result result = MHD_queue_response(connection, answer.status, response);
+        MHD_create_response_from_buffer(strlen(handled.text), handled.text, MHD_RESPMEM_MUST_COPY);
+    enum MHD_Result result = MHD_queue_response(connection, handled.status, response);
     MHD_destroy_response(response);
-    g_free(answer.text);
+    g_free(handled.text);
     return result;
 }
 

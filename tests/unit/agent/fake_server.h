@@ -1,18 +1,19 @@
-/* fake_server.h — an HTTP server in threads of its own that answers as a test says. */
+/* fake_server.h — an HTTP server in threads of its own that responds as a test's handler decides.
+ */
 #ifndef BROOD_TESTS_UNIT_AGENT_FAKE_SERVER_H
 #define BROOD_TESTS_UNIT_AGENT_FAKE_SERVER_H
 
 #include <glib.h>
 
-struct fake_answer {
+struct fake_response {
     unsigned status;
     char *text; /* for g_free */
 };
 
 /* Called in the connection's own thread, one call at a time; it may sleep for a little.
  * `target`: the path, without the query. */
-typedef struct fake_answer (*fake_handler)(const char *method, const char *target, const char *body,
-                                           void *data);
+typedef struct fake_response (*fake_handler)(const char *method, const char *target,
+                                             const char *body, void *data);
 
 struct fake_server;
 struct fake_server *fake_server_open(fake_handler handler, void *data);

@@ -7,7 +7,7 @@
 #include "tests/unit/agent/suites.h"
 #include <string.h>
 
-/* What the fake control plane answers, and what it has heard. */
+/* How the fake control plane responds, and what it has received. */
 struct control_plane {
     struct fake_server *server;
     _Atomic unsigned register_status, lease_status, report_status; /* 0: as it should be */
@@ -16,7 +16,7 @@ struct control_plane {
     _Atomic unsigned first_index, next_index; /* of the assignments: to index=0, and then */
     _Atomic unsigned registrations, renewals, reports, leavings;
     char *last_report;
-    _Atomic bool holds_renewals, holds_assignments; /* it answers none for now */
+    _Atomic bool holds_renewals, holds_assignments; /* it responds to none for now */
     const char *other;                              /* another server's address, or NULL */
     const char *leader;                             /* that its grants name, or NULL */
 };
@@ -25,20 +25,20 @@ static uv_loop_t loop;
 static struct control_plane plane;
 static struct session *session;
 static struct reports *reports;
-static GString *heard; /* what the hooks were called with */
+static GString *hook_log; /* what the hooks were called with */
 static uint64_t lease_end_ms, renew_at_ms;
-static unsigned unread; /* by the warden, which reads one message each time that it is asked */
+static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
 
-static struct fake_answer answer_with(unsigned status, const char *format, ...)
+static struct fake_response respond_with(unsigned status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-static struct fake_answer answer_with(unsigned status, const char *format, ...)
+static struct fake_response respond_with(unsigned status, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    struct fake_answer answer = {status, g_strdup_vprintf(format, arguments)};
+    struct fake_response response = {status, g_strdup_vprintf(format, arguments)};
     va_end(arguments);
-    return answer;
+    return response;
 }
 
 static bool refuses(struct control_plane *p, unsigned status)
@@ -48,17 +48,17 @@ static bool refuses(struct control_plane *p, unsigned status)
     return true;
 }
 
-static struct fake_answer register_node(struct control_plane *p)
+static struct fake_response register_node(struct control_plane *p)
 {
     if (refuses(p, p->register_status))
-        return answer_with(p->register_status, "{\"detail\":\"another agent holds the name\"}");
+        return respond_with(p->register_status, "{\"detail\":\"another agent holds the name\"}");
     p->registrations += 1;
     p->session += 10;
-    return answer_with(200,
-                       "{\"session\":%u,\"index\":5,\"lease_ms\":%u,\"kill_budget_ms\":500,"
-                       "\"servers\":[\"%s\"%s%s%s],\"adopt\":[],\"kill\":[]}",
-                       p->session, lease_ms, fake_server_address(p->server), p->other ? ",\"" : "",
-                       p->other ? p->other : "", p->other ? "\"" : "");
+    return respond_with(200,
+                        "{\"session\":%u,\"index\":5,\"lease_ms\":%u,\"kill_budget_ms\":500,"
+                        "\"servers\":[\"%s\"%s%s%s],\"adopt\":[],\"kill\":[]}",
+                        p->session, lease_ms, fake_server_address(p->server), p->other ? ",\"" : "",
+                        p->other ? p->other : "", p->other ? "\"" : "");
 }
 
 static void wait_while(const _Atomic bool *holds)
@@ -67,38 +67,38 @@ static void wait_while(const _Atomic bool *holds)
         g_usleep(1000);
 }
 
-static struct fake_answer renew(struct control_plane *p)
+static struct fake_response renew(struct control_plane *p)
 {
     wait_while(&p->holds_renewals);
-    if (refuses(p, p->lease_status)) return answer_with(p->lease_status, "{}");
+    if (refuses(p, p->lease_status)) return respond_with(p->lease_status, "{}");
     p->renewals += 1;
-    return answer_with(200,
-                       "{\"lease_ms\":%u,\"kill_budget_ms\":500,\"assignments_index\":1,"
-                       "\"servers\":[],\"leader\":\"%s\"}",
-                       lease_ms, p->leader != NULL ? p->leader : "");
+    return respond_with(200,
+                        "{\"lease_ms\":%u,\"kill_budget_ms\":500,\"assignments_index\":1,"
+                        "\"servers\":[],\"leader\":\"%s\"}",
+                        lease_ms, p->leader != NULL ? p->leader : "");
 }
 
-static struct fake_answer assignments(struct control_plane *p)
+static struct fake_response assignments(struct control_plane *p)
 {
     wait_while(&p->holds_assignments);
     unsigned index = p->first_index;
-    if (index == 0) return answer_with(503, "{}");
+    if (index == 0) return respond_with(503, "{}");
     p->first_index = p->next_index;
-    return answer_with(200, "{\"index\":%u,\"session\":%u,\"assignments\":[]}", index, p->session);
+    return respond_with(200, "{\"index\":%u,\"session\":%u,\"assignments\":[]}", index, p->session);
 }
 
-static struct fake_answer report(struct control_plane *p, const char *body)
+static struct fake_response report(struct control_plane *p, const char *body)
 {
-    if (refuses(p, p->report_status)) return answer_with(p->report_status, "{}");
+    if (refuses(p, p->report_status)) return respond_with(p->report_status, "{}");
     p->reports += 1;
     if (strstr(body, "\"leaving\":true") != NULL) p->leavings += 1;
     g_free(p->last_report);
     p->last_report = g_strdup(body);
-    return answer_with(200, "{\"index\":6}");
+    return respond_with(200, "{\"index\":6}");
 }
 
-static struct fake_answer handle(const char *method, const char *target, const char *body,
-                                 void *data)
+static struct fake_response handle(const char *method, const char *target, const char *body,
+                                   void *data)
 {
     ck_assert(g_str_has_prefix(target, "/v1/agents/n1"));
     if (strcmp(method, "PUT") == 0) return register_node(data);
@@ -119,10 +119,10 @@ static Brood__AgentRegistration *describe(void *data)
     return registration;
 }
 
-static void on_registered(const Brood__AgentRegistered *answer, void *data)
+static void on_registered(const Brood__AgentRegistered *response, void *data)
 {
     (void)data;
-    g_string_append_printf(heard, "registered %u; ", (unsigned)answer->session);
+    g_string_append_printf(hook_log, "registered %u; ", (unsigned)response->session);
 }
 
 static void on_lease(const struct lease *lease, void *data)
@@ -139,22 +139,23 @@ static bool warden_has_read(void *data)
     return unread == 0;
 }
 
-static void on_assignments(const Brood__Assignments *answer, bool whole, void *data)
+static void on_assignments(const Brood__Assignments *response, bool whole, void *data)
 {
     (void)data;
-    g_string_append_printf(heard, "%s %u; ", whole ? "all" : "news", (unsigned)answer->index);
+    g_string_append_printf(hook_log, "%s %u; ", whole ? "all" : "changes",
+                           (unsigned)response->index);
 }
 
 static void on_ended_known(const Brood__ChildStatus *status, void *data)
 {
     (void)data;
-    g_string_append_printf(heard, "ended %s; ", status->name);
+    g_string_append_printf(hook_log, "ended %s; ", status->name);
 }
 
-static void on_left(bool told, void *data)
+static void on_left(bool acknowledged, void *data)
 {
     (void)data;
-    g_string_append_printf(heard, "left %d; ", told);
+    g_string_append_printf(hook_log, "left %d; ", acknowledged);
 }
 
 static char *known_servers;
@@ -184,7 +185,7 @@ static void set_up(void)
     plane = (struct control_plane){.first_index = 7};
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
-    heard = g_string_new(NULL);
+    hook_log = g_string_new(NULL);
     lease_end_ms = unread = 0;
     lease_ms = 4000;
 }
@@ -196,7 +197,7 @@ static void tear_down(void)
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     fake_server_close(plane.server);
     reports_free(reports);
-    g_string_free(heard, TRUE);
+    g_string_free(hook_log, TRUE);
     g_free(plane.last_report);
 }
 
@@ -205,14 +206,14 @@ static void tear_down(void)
         uint64_t limit_ms = clock_boot_ms() + PATIENCE_MS;                                         \
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come; heard: %s", #condition,    \
-                          heard->str);                                                             \
+                          hook_log->str);                                                          \
             uv_run(&loop, UV_RUN_ONCE);                                                            \
         }                                                                                          \
     } while (0)
 
-static bool has_heard(const char *words)
+static bool logged(const char *words)
 {
-    return strstr(heard->str, words) != NULL;
+    return strstr(hook_log->str, words) != NULL;
 }
 
 static void put(const char *name, bool ended)
@@ -231,8 +232,8 @@ START_TEST(it_registers_renews_and_fetches)
 {
     uint64_t before_ms = clock_boot_ms();
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("all 7") && lease_end_ms != 0);
-    ck_assert(g_str_has_prefix(heard->str, "registered 10; "));
+    UNTIL(logged("all 7") && lease_end_ms != 0);
+    ck_assert(g_str_has_prefix(hook_log->str, "registered 10; "));
     ck_assert_uint_ge(lease_end_ms, before_ms + 4000);
     ck_assert_uint_le(lease_end_ms, clock_boot_ms() + 4000);
     UNTIL(plane.renewals >= 3); /* at once, at its phase, and a fifth of the lease later */
@@ -244,7 +245,7 @@ END_TEST
 /* Two servers: which one an agent asks first is settled by their names and its own. */
 struct pair {
     struct control_plane second;
-    struct control_plane *first_asked, *other;
+    struct control_plane *initial, *other;
     char *servers;
 };
 
@@ -260,13 +261,13 @@ static void pair_open(struct pair *pair, unsigned first_index)
     endpoints_spread(endpoints, "n1");
     bool is_second = g_str_has_suffix(endpoints_current(endpoints), plane.other);
     endpoints_free(endpoints);
-    pair->first_asked = is_second ? &pair->second : &plane;
+    pair->initial = is_second ? &pair->second : &plane;
     pair->other = is_second ? &plane : &pair->second;
 }
 
 static void pair_close(struct pair *pair)
 {
-    pair->first_asked->holds_renewals = pair->first_asked->holds_assignments = false;
+    pair->initial->holds_renewals = pair->initial->holds_assignments = false;
     session_close(session);
     uv_run(&loop, UV_RUN_DEFAULT);
     session = NULL;
@@ -281,10 +282,10 @@ START_TEST(a_slow_renewal_is_sent_to_a_second_server_as_well)
     struct pair pair;
     pair_open(&pair, 0);
     lease_ms = 80000; /* a try may take 8000 */
-    pair.first_asked->holds_renewals = true;
+    pair.initial->holds_renewals = true;
     uint64_t before_ms = clock_boot_ms();
     open_session(pair.servers);
-    UNTIL(has_heard("registered"));
+    UNTIL(logged("registered"));
     lease_ms = 4000; /* from the first renewal on */
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_lt(clock_boot_ms() - before_ms, 8000);
@@ -302,9 +303,9 @@ START_TEST(renewals_go_to_the_leader_that_a_grant_names)
 {
     struct pair pair;
     pair_open(&pair, 0);
-    pair.first_asked->leader = pair.other->leader = fake_server_address(pair.other->server);
+    pair.initial->leader = pair.other->leader = fake_server_address(pair.other->server);
     open_session(pair.servers);
-    UNTIL(pair.other->renewals > pair.first_asked->renewals);
+    UNTIL(pair.other->renewals > pair.initial->renewals);
     pair_close(&pair);
 }
 END_TEST
@@ -335,52 +336,52 @@ START_TEST(only_a_lease_that_has_ended_waits_for_the_warden_to_read)
     plane.report_status = 409;
     plane.refusals = 1;
     put("job", true);
-    UNTIL(has_heard("registered 20"));
+    UNTIL(logged("registered 20"));
     lease_end_ms = 0;
     UNTIL(lease_end_ms != 0);
 }
 END_TEST
 
-/* It died before it had answered for the first time, which may take long. */
+/* It died before it had responded for the first time, which may take long. */
 START_TEST(a_mute_server_is_not_waited_for_until_all_assignments_could_have_come)
 {
     struct pair pair;
     pair_open(&pair, 7);
     pair.other->session = 10; /* as the first one says */
     lease_ms = 2000;
-    pair.first_asked->holds_assignments = true;
+    pair.initial->holds_assignments = true;
     uint64_t before_ms = clock_boot_ms();
     open_session(pair.servers);
-    UNTIL(has_heard("all 7"));
+    UNTIL(logged("all 7"));
     ck_assert_uint_lt(clock_boot_ms() - before_ms, 10000); /* what all may take */
     pair_close(&pair);
 }
 END_TEST
 
-START_TEST(a_refused_name_is_asked_for_again)
+START_TEST(a_refused_name_is_requested_again)
 {
     plane.register_status = 409;
     plane.refusals = 1;
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("registered"));
+    UNTIL(logged("registered"));
     ck_assert_uint_eq(plane.registrations, 1);
 }
 END_TEST
 
-START_TEST(a_server_that_does_not_answer_is_passed_over)
+START_TEST(a_server_that_does_not_respond_is_passed_over)
 {
     g_autofree char *servers = g_strconcat("127.0.0.1:1,", fake_server_address(plane.server), NULL);
     open_session(servers);
-    UNTIL(has_heard("all 7") && lease_end_ms != 0);
+    UNTIL(logged("all 7") && lease_end_ms != 0);
 }
 END_TEST
 
 START_TEST(what_is_put_is_reported_and_ends_are_known)
 {
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("registered"));
+    UNTIL(logged("registered"));
     put("web", false), put("job", true);
-    UNTIL(has_heard("ended job"));
+    UNTIL(logged("ended job"));
     ck_assert_ptr_nonnull(strstr(plane.last_report, "\"job\""));
     ck_assert(reports_idle(reports));
     ck_assert_uint_le(plane.reports, 2);
@@ -392,9 +393,9 @@ START_TEST(a_report_that_fails_is_sent_again)
     plane.report_status = 503;
     plane.refusals = 2;
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("registered"));
+    UNTIL(logged("registered"));
     put("job", true);
-    UNTIL(has_heard("ended job"));
+    UNTIL(logged("ended job"));
     ck_assert_uint_eq(plane.refusals, 0);
 }
 END_TEST
@@ -404,7 +405,7 @@ START_TEST(a_refused_renewal_begins_a_new_session)
     plane.lease_status = 409;
     plane.refusals = 1;
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("registered 20") && lease_end_ms != 0);
+    UNTIL(logged("registered 20") && lease_end_ms != 0);
     ck_assert_uint_eq(plane.registrations, 2);
 }
 END_TEST
@@ -414,53 +415,53 @@ START_TEST(a_refused_report_begins_a_new_session)
     plane.report_status = 409;
     plane.refusals = 1;
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("registered 10"));
+    UNTIL(logged("registered 10"));
     put("job", true);
-    UNTIL(has_heard("registered 20"));
-    ck_assert(reports_idle(reports)); /* all is told again from the start */
+    UNTIL(logged("registered 20"));
+    ck_assert(reports_idle(reports)); /* all is reported again from the start */
 }
 END_TEST
 
-START_TEST(an_answer_that_is_older_than_the_registration_is_not_taken)
+START_TEST(a_response_that_is_older_than_the_registration_is_ignored)
 {
     plane.first_index = 4;
     plane.next_index = 8; /* it registered at 5 */
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("all 8") || has_heard("all 4"));
-    ck_assert(!has_heard("all 4"));
+    UNTIL(logged("all 8") || logged("all 4"));
+    ck_assert(!logged("all 4"));
 }
 END_TEST
 
-START_TEST(an_answer_that_is_older_than_a_report_is_not_taken)
+START_TEST(a_response_that_is_older_than_a_report_is_ignored)
 {
     open_session(fake_server_address(plane.server));
     plane.first_index = 0; /* no assignments for now */
-    UNTIL(has_heard("registered"));
+    UNTIL(logged("registered"));
     put("job", true);
-    UNTIL(has_heard("ended job")); /* applied at 6 */
+    UNTIL(logged("ended job")); /* applied at 6 */
     plane.next_index = 9;
     plane.first_index = 5;
-    UNTIL(has_heard("all 9"));
-    ck_assert(!has_heard("all 5"));
+    UNTIL(logged("all 9"));
+    ck_assert(!logged("all 5"));
 }
 END_TEST
 
-START_TEST(a_server_whose_answer_a_report_has_overtaken_is_asked_again)
+START_TEST(a_server_whose_response_a_report_has_overtaken_is_polled_again)
 {
     struct pair pair;
     pair_open(&pair, 8);
     pair.other->session = 10;
-    pair.first_asked->first_index = 5;
-    pair.first_asked->next_index = 9;
-    pair.first_asked->holds_renewals = pair.first_asked->holds_assignments = true;
+    pair.initial->first_index = 5;
+    pair.initial->next_index = 9;
+    pair.initial->holds_renewals = pair.initial->holds_assignments = true;
     lease_ms = 20000;
     open_session(pair.servers);
     UNTIL(lease_end_ms != 0); /* from the other, which now gets the reports */
     put("job", true);
-    UNTIL(has_heard("ended job")); /* applied at 6 */
-    pair.first_asked->holds_renewals = pair.first_asked->holds_assignments = false;
-    UNTIL(has_heard("all "));
-    ck_assert(has_heard("all 9"));
+    UNTIL(logged("ended job")); /* applied at 6 */
+    pair.initial->holds_renewals = pair.initial->holds_assignments = false;
+    UNTIL(logged("all "));
+    ck_assert(logged("all 9"));
     pair_close(&pair);
 }
 END_TEST
@@ -468,36 +469,36 @@ END_TEST
 START_TEST(a_leave_is_the_last_word)
 {
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("all 7"));
+    UNTIL(logged("all 7"));
     session_hold(session);
     put("web", true);
     ck_assert_uint_eq(plane.reports, 0); /* held back */
     session_leave(session, PATIENCE_MS);
-    UNTIL(has_heard("left 1"));
+    UNTIL(logged("left 1"));
     ck_assert_uint_eq(plane.leavings, 1);
-    ck_assert(has_heard("ended web; left 1"));
+    ck_assert(logged("ended web; left 1"));
 }
 END_TEST
 
 START_TEST(nothing_follows_a_leave)
 {
     open_session(fake_server_address(plane.server));
-    UNTIL(has_heard("all 7") && lease_end_ms != 0);
+    UNTIL(logged("all 7") && lease_end_ms != 0);
     session_hold(session);
     session_leave(session, PATIENCE_MS);
-    UNTIL(has_heard("left 1"));
+    UNTIL(logged("left 1"));
     /* Renewals that went on would be refused now, and the node registered again. */
     UNTIL(!uv_loop_alive(&loop));
     ck_assert_uint_eq(plane.leavings, 1);
 }
 END_TEST
 
-START_TEST(a_leave_that_nobody_hears_ends_at_its_limit)
+START_TEST(an_unacknowledged_leave_ends_at_its_limit)
 {
     open_session("127.0.0.1:1");
     session_hold(session);
     session_leave(session, 200);
-    UNTIL(has_heard("left 0"));
+    UNTIL(logged("left 0"));
 }
 END_TEST
 
@@ -524,18 +525,18 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_leader_is_tried_so_early_that_the_hedged_request_is_on_time);
     tcase_add_test(servers, only_a_lease_that_has_ended_waits_for_the_warden_to_read);
     tcase_add_test(servers, a_mute_server_is_not_waited_for_until_all_assignments_could_have_come);
-    tcase_add_test(servers, a_refused_name_is_asked_for_again);
-    tcase_add_test(servers, a_server_that_does_not_answer_is_passed_over);
+    tcase_add_test(servers, a_refused_name_is_requested_again);
+    tcase_add_test(servers, a_server_that_does_not_respond_is_passed_over);
     tcase_add_test(servers, what_is_put_is_reported_and_ends_are_known);
     tcase_add_test(servers, a_report_that_fails_is_sent_again);
     tcase_add_test(servers, a_refused_renewal_begins_a_new_session);
     tcase_add_test(servers, a_refused_report_begins_a_new_session);
-    tcase_add_test(servers, an_answer_that_is_older_than_the_registration_is_not_taken);
-    tcase_add_test(servers, an_answer_that_is_older_than_a_report_is_not_taken);
-    tcase_add_test(servers, a_server_whose_answer_a_report_has_overtaken_is_asked_again);
+    tcase_add_test(servers, a_response_that_is_older_than_the_registration_is_ignored);
+    tcase_add_test(servers, a_response_that_is_older_than_a_report_is_ignored);
+    tcase_add_test(servers, a_server_whose_response_a_report_has_overtaken_is_polled_again);
     tcase_add_test(servers, a_leave_is_the_last_word);
     tcase_add_test(servers, nothing_follows_a_leave);
-    tcase_add_test(servers, a_leave_that_nobody_hears_ends_at_its_limit);
+    tcase_add_test(servers, an_unacknowledged_leave_ends_at_its_limit);
     tcase_add_test(servers, a_list_of_servers_must_make_sense);
     suite_add_tcase(suite, servers);
     return suite;

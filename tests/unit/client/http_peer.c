@@ -8,7 +8,7 @@
 
 static struct MHD_Daemon *server;
 static bool vanished;
-static unsigned late_questions;
+static unsigned late_requests;
 
 struct upload {
     GString *body;
@@ -67,17 +67,17 @@ static enum MHD_Result respond_stale(struct MHD_Connection *connection)
 }
 
 /* A server that has not heard of it, then an agent that has not begun it, then one that is lost. */
-static enum MHD_Result answer_late_output(struct MHD_Connection *connection)
+static enum MHD_Result respond_late_output(struct MHD_Connection *connection)
 {
     const char *from = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "from");
-    late_questions += 1;
-    if (late_questions == 1) return respond(connection, 404, "{\"code\":\"not_found\"}");
-    if (late_questions == 2) return respond(connection, 200, "");
-    if (late_questions == 3) return respond_and_cut(connection, "5.1 old\n5.2 at\n5.2 la");
+    late_requests += 1;
+    if (late_requests == 1) return respond(connection, 404, "{\"code\":\"not_found\"}");
+    if (late_requests == 2) return respond(connection, 200, "");
+    if (late_requests == 3) return respond_and_cut(connection, "5.1 old\n5.2 at\n5.2 la");
     return respond(connection, 200, g_strcmp0(from, "5.2") == 0 ? "5.2 at\n5.2 last\n" : "5.9 ?\n");
 }
 
-static enum MHD_Result answer_request(struct MHD_Connection *connection, const char *url,
+static enum MHD_Result handle_request(struct MHD_Connection *connection, const char *url,
                                       const char *method, struct upload *upload)
 {
     if (strcmp(url, "/long") == 0) {
@@ -103,12 +103,12 @@ static enum MHD_Result answer_request(struct MHD_Connection *connection, const c
     if (strcmp(url, "/stale") == 0) return respond_stale(connection);
     if (strcmp(url, "/v1/children/mute/logs") == 0)
         return respond(connection, 503, "{\"code\":\"unavailable\",\"detail\":\"no agent\"}");
-    if (strcmp(url, "/v1/children/late/logs") == 0) return answer_late_output(connection);
+    if (strcmp(url, "/v1/children/late/logs") == 0) return respond_late_output(connection);
     if (strcmp(url, "/v1/children/late") == 0)
         return respond(connection, 200,
-                       late_questions < 4 ? "{\"state\":\"starting\",\"epoch\":5}"
-                                          : "{\"state\":\"completed\",\"epoch\":5,"
-                                            "\"last_exit\":{\"code\":0,\"at\":\"now\"}}");
+                       late_requests < 4 ? "{\"state\":\"starting\",\"epoch\":5}"
+                                         : "{\"state\":\"completed\",\"epoch\":5,"
+                                           "\"last_exit\":{\"code\":0,\"at\":\"now\"}}");
     const char *type = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Content-Type");
     g_autofree char *echo =
         g_strdup_printf("%s %s [%s] %s", method, url, type == NULL ? "" : type, upload->body->str);
@@ -132,7 +132,7 @@ static enum MHD_Result on_access(void *data, struct MHD_Connection *connection, 
         *size = 0;
         return MHD_YES;
     }
-    return answer_request(connection, url, method, upload);
+    return handle_request(connection, url, method, upload);
 }
 
 static void on_completed(void *data, struct MHD_Connection *connection, void **state,
@@ -153,7 +153,7 @@ void http_peer_open(void)
                               on_completed, NULL, MHD_OPTION_END);
     ck_assert_ptr_nonnull(server);
     vanished = false;
-    late_questions = 0;
+    late_requests = 0;
 }
 
 void http_peer_close(void)

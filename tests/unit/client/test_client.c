@@ -26,17 +26,17 @@ struct seen {
     uv_timer_t timer;
 };
 
-static void on_done(const struct client_response *answer, void *data)
+static void on_done(const struct client_response *response, void *data)
 {
     struct seen *seen = data;
     seen->dones += 1;
-    seen->outcome = answer->outcome;
-    seen->status = answer->status;
+    seen->outcome = response->outcome;
+    seen->status = response->status;
     g_free(seen->body);
     g_free(seen->error);
-    ck_assert_uint_eq(strlen(answer->body), answer->size);
-    seen->body = g_strdup(answer->body);
-    seen->error = g_strdup(answer->error);
+    ck_assert_uint_eq(strlen(response->body), response->size);
+    seen->body = g_strdup(response->body);
+    seen->error = g_strdup(response->error);
 }
 
 static void on_header(struct client_call *call, const char *line, void *data)
@@ -124,7 +124,7 @@ static void send_to(struct seen *seen, struct client_request request, const char
     ck_assert_uint_eq(seen->dones, 0);
 }
 
-START_TEST(an_answer_comes_whole)
+START_TEST(a_response_arrives_complete)
 {
     struct seen seen;
     seen_open(&seen);
@@ -140,7 +140,7 @@ START_TEST(an_answer_comes_whole)
 }
 END_TEST
 
-START_TEST(any_status_is_an_answer)
+START_TEST(any_status_is_a_response)
 {
     struct seen seen;
     seen_open(&seen);
@@ -346,7 +346,7 @@ START_TEST(a_stream_comes_in_parts_and_may_be_paused)
 }
 END_TEST
 
-START_TEST(an_answer_longer_than_allowed_is_broken)
+START_TEST(a_response_longer_than_allowed_is_broken)
 {
     struct seen seen;
     seen_open(&seen);
@@ -405,10 +405,10 @@ START_TEST(closing_cancels_what_is_under_way)
 }
 END_TEST
 
-static void send_next(const struct client_response *answer, void *data)
+static void send_next(const struct client_response *response, void *data)
 {
     struct seen *seen = data;
-    ck_assert_int_eq(answer->outcome, CLIENT_RESPONDED);
+    ck_assert_int_eq(response->outcome, CLIENT_RESPONDED);
     seen->dones += 1;
     if (seen->sent >= 200) return;
     seen->sent += 1;
@@ -431,9 +431,9 @@ START_TEST(done_may_send_the_next_request)
 }
 END_TEST
 
-static void close_client(const struct client_response *answer, void *data)
+static void close_client(const struct client_response *response, void *data)
 {
-    (void)answer;
+    (void)response;
     struct seen *seen = data;
     seen->dones += 1;
     if (seen->dones == 1) client_close(seen->client, on_closed, seen);
@@ -481,8 +481,8 @@ Suite *client_suite(void)
     Suite *suite = suite_create("client");
     TCase *all = tcase_create("all");
     tcase_add_checked_fixture(all, http_peer_open, http_peer_close);
-    tcase_add_test(all, an_answer_comes_whole);
-    tcase_add_test(all, any_status_is_an_answer);
+    tcase_add_test(all, a_response_arrives_complete);
+    tcase_add_test(all, any_status_is_a_response);
     tcase_add_loop_test(all, methods_and_bodies_arrive_as_they_are, 0,
                         sizeof exchanges / sizeof exchanges[0]);
     tcase_add_test(all, a_large_body_is_sent_whole);
@@ -491,7 +491,7 @@ Suite *client_suite(void)
     tcase_add_test(all, a_silent_server_is_broken_after_the_time_limit);
     tcase_add_test(all, a_write_whose_kept_connection_breaks_is_not_sent_again);
     tcase_add_test(all, a_stream_comes_in_parts_and_may_be_paused);
-    tcase_add_test(all, an_answer_longer_than_allowed_is_broken);
+    tcase_add_test(all, a_response_longer_than_allowed_is_broken);
     tcase_add_test(all, a_call_can_be_cancelled_from_its_own_body);
     tcase_add_test(all, cancel_calls_done_before_it_returns);
     tcase_add_test(all, closing_cancels_what_is_under_way);

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
-START_TEST(addresses_with_and_without_a_scheme_are_taken)
+START_TEST(addresses_with_and_without_a_scheme_are_accepted)
 {
     struct endpoints *endpoints =
         endpoints_new("127.0.0.1:4700, http://[::1]:4710/,HTTP://db-1.x:1");
@@ -53,7 +53,7 @@ END_TEST
 START_TEST(many_share_the_servers_and_one_more_takes_its_share_alone)
 {
     static const char *const four[] = {"a:1", "b:1", "c:1", "d:1"};
-    unsigned asked[4] = {0}, moved = 0;
+    unsigned chosen[4] = {0}, moved = 0;
     for (unsigned i = 0; i < 400; i++) {
         g_autofree char *who = g_strdup_printf("n%u", i);
         struct endpoints *endpoints = endpoints_new("a:1,b:1,c:1");
@@ -61,22 +61,22 @@ START_TEST(many_share_the_servers_and_one_more_takes_its_share_alone)
         g_autofree char *before = g_strdup(endpoints_current(endpoints));
         endpoints_update(endpoints, four, 4);
         const char *now = endpoints_current(endpoints);
-        asked[now[strlen("http://")] - 'a'] += 1;
+        chosen[now[strlen("http://")] - 'a'] += 1;
         ck_assert(strcmp(before, now) == 0 || strcmp(now, "http://d:1") == 0);
         moved += strcmp(before, now) != 0;
         endpoints_failed(endpoints);
         g_autofree char *next = g_strdup(endpoints_current(endpoints));
-        endpoints_update(endpoints, four, 4); /* no news: the one that has failed is not asked */
+        endpoints_update(endpoints, four, 4); /* unchanged: the failed one is not chosen again */
         ck_assert_str_eq(endpoints_current(endpoints), next);
         endpoints_free(endpoints);
     }
     for (int i = 0; i < 4; i++)
-        ck_assert_uint_ge(asked[i], 60);
-    ck_assert_uint_eq(moved, asked[3]);
+        ck_assert_uint_ge(chosen[i], 60);
+    ck_assert_uint_eq(moved, chosen[3]);
 }
 END_TEST
 
-START_TEST(the_current_one_stays_while_it_answers)
+START_TEST(the_current_one_stays_while_it_responds)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
     endpoints_succeeded(endpoints);
@@ -127,7 +127,7 @@ START_TEST(a_new_list_keeps_the_current_one_where_it_is_still_in_it)
 }
 END_TEST
 
-START_TEST(those_that_were_given_are_asked_again_when_no_other_answers)
+START_TEST(the_initial_servers_are_tried_again_when_no_other_responds)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
     endpoints_update(endpoints, (const char *const[]){"b:1", "c:1"}, 2);
@@ -204,15 +204,15 @@ Suite *endpoints_suite(void)
 {
     Suite *suite = suite_create("endpoints");
     TCase *all = tcase_create("all");
-    tcase_add_test(all, addresses_with_and_without_a_scheme_are_taken);
+    tcase_add_test(all, addresses_with_and_without_a_scheme_are_accepted);
     tcase_add_test(all, malformed_addresses_are_refused);
     tcase_add_test(all, many_share_the_servers_and_one_more_takes_its_share_alone);
-    tcase_add_test(all, the_current_one_stays_while_it_answers);
+    tcase_add_test(all, the_current_one_stays_while_it_responds);
     tcase_add_test(all, a_failure_moves_on_at_once_and_a_whole_round_waits);
     tcase_add_test(all, a_leader_out_of_reach_costs_one_try_and_is_tried_rarely);
     tcase_add_test(all, one_alone_waits_after_each_failure);
     tcase_add_test(all, a_new_list_keeps_the_current_one_where_it_is_still_in_it);
-    tcase_add_test(all, those_that_were_given_are_asked_again_when_no_other_answers);
+    tcase_add_test(all, the_initial_servers_are_tried_again_when_no_other_responds);
     tcase_add_test(all, an_empty_or_malformed_list_changes_nothing);
     tcase_add_loop_test(all, loopback_addresses_are_learned_only_from_a_loopback_server, 0, 2);
     suite_add_tcase(suite, all);

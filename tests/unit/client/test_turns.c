@@ -40,9 +40,9 @@ static void on_other(uv_async_t *other)
     uv_close((uv_handle_t *)other, NULL);
 }
 
-static void on_done(const struct client_response *answer, void *data)
+static void on_done(const struct client_response *response, void *data)
 {
-    (void)answer, (void)data;
+    (void)response, (void)data;
 }
 
 START_TEST(others_on_the_loop_have_their_turn_while_libcurl_has_more_to_do)

@@ -62,7 +62,7 @@ START_TEST(a_single_server_needs_four_flags)
 }
 END_TEST
 
-START_TEST(what_is_needed_is_asked_for_by_name)
+START_TEST(a_missing_flag_is_named)
 {
     config.id = 0;
     refuse_config("id", "between 1 and 2147483647");
@@ -130,7 +130,7 @@ START_TEST(host_names_and_ipv6_are_fine_for_http)
 }
 END_TEST
 
-START_TEST(raft_takes_names_and_ipv6)
+START_TEST(raft_accepts_names_and_ipv6)
 {
     static const char *const right[] = {"s-1.example.com:4701", "10.0.0.1:4701", "[::1]:4701",
                                         "[2001:db8::1]:4701"};
@@ -171,7 +171,7 @@ START_TEST(strangers_are_kept_off_raft)
 }
 END_TEST
 
-START_TEST(an_address_that_others_cannot_reach_is_not_told_to_them)
+START_TEST(an_address_that_others_cannot_reach_is_not_advertised)
 {
     set(&config.http, "0.0.0.0:4700");
     refuse_config("advertise-http", "listens on all");
@@ -266,12 +266,12 @@ int main(void)
     SRunner *runner = srunner_create(suite);
     tcase_add_checked_fixture(flags, set_up, tear_down);
     tcase_add_test(flags, a_single_server_needs_four_flags);
-    tcase_add_test(flags, what_is_needed_is_asked_for_by_name);
+    tcase_add_test(flags, a_missing_flag_is_named);
     tcase_add_loop_test(flags, a_wrong_address_is_refused, 0, G_N_ELEMENTS(wrong_addresses));
     tcase_add_test(flags, host_names_and_ipv6_are_fine_for_http);
-    tcase_add_test(flags, raft_takes_names_and_ipv6);
+    tcase_add_test(flags, raft_accepts_names_and_ipv6);
     tcase_add_test(flags, strangers_are_kept_off_raft);
-    tcase_add_test(flags, an_address_that_others_cannot_reach_is_not_told_to_them);
+    tcase_add_test(flags, an_address_that_others_cannot_reach_is_not_advertised);
     tcase_add_test(flags, one_address_cannot_serve_two);
     tcase_add_test(flags, as_many_are_expected_as_join_names);
     tcase_add_test(flags, join_and_the_expected_number_must_fit);
