@@ -53,6 +53,7 @@ include tls/local.mk
 include model/local.mk
 include raft_fsm/local.mk
 include client/local.mk
+include http/serve/local.mk
 include discovery/local.mk
 include warden/local.mk
 include unpack/local.mk

@@ -2,8 +2,8 @@
 #include "agent/logs/log_request.h"
 #include "agent/messages/message_request.h"
 #include "base/origin.h"
+#include "http/serve/tls_port.h"
 #include "model/spec/spec.h"
-#include "tls/port.h"
 #include <arpa/inet.h>
 #include <cjson/cJSON.h>
 #include <errno.h>

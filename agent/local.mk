@@ -68,4 +68,4 @@ agent_libagent_a_SOURCES = \
 	agent/store/store.c agent/store/store.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += warden/kernel/spawn.c
-AGENT_LIBS = agent/libagent.a $(CLIENT_LIBS) $(MHD_LIBS)
+AGENT_LIBS = agent/libagent.a $(HTTP_SERVE_LIBS) $(CLIENT_LIBS)

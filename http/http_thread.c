@@ -1,7 +1,7 @@
 #include "http/http_thread.h"
 
-#include "http/connections.h"
 #include "http/forward.h"
+#include "http/serve/connections.h"
 #include "model/limits.h"
 
 #include <string.h>

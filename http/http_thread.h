@@ -11,7 +11,7 @@
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"
-#include "tls/port.h"
+#include "http/serve/tls_port.h"
 #include <microhttpd.h>
 #include <uv.h>
 

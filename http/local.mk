@@ -1,13 +1,12 @@
 # http: the REST API; api/ has one file for each resource.
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
-	http/connections.c http/connections.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \
 	http/metrics.c http/metrics.h \
-	http/problem.c http/problem.h \
 	http/reading.c http/reading.h \
+	http/render.c http/render.h \
 	http/request.c http/request.h \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
@@ -31,7 +30,6 @@ http_libhttp_a_SOURCES = \
 	http/api/messages.c \
 	http/api/names.c \
 	http/api/nodes.c \
-	http/api/render.c http/api/render.h \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
 	http/api/tokens.c \
@@ -44,4 +42,4 @@ http_libhttp_a_SOURCES = \
 	http/auth/certificate_expiry.c http/auth/certificate_expiry.h \
 	http/auth/gate.c http/auth/gate.h \
 	http/auth/sender.c http/auth/sender.h
-HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(BLOBS_LIBS) $(MHD_LIBS)
+HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTP_SERVE_LIBS) $(BLOBS_LIBS)

@@ -3,9 +3,9 @@
 
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
-#include "http/api/render.h"
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
+#include "http/render.h"
 #include "http/response.h"
 
 #include <string.h>

@@ -1,11 +1,11 @@
 #include "http/request.h"
 
 #include "http/auth/sender.h"
-#include "http/connections.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/serve/connections.h"
 #include "model/auth/secret_sealing.h"
 #include "model/auth/secrets.h"
 #include "model/json/json.h"

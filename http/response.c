@@ -2,7 +2,7 @@
 
 #include "base/decimal.h"
 #include "http/http_thread.h"
-#include "http/problem.h"
+#include "http/serve/problem.h"
 #include "model/json/json.h"
 
 #include <stdarg.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_RESPONSE_H
 #define BROOD_HTTP_RESPONSE_H
 
-#include "http/api/render.h"
+#include "http/render.h"
 #include "http/request.h"
 #include "raft_fsm/state.h"
 

@@ -1,5 +1,5 @@
 #include "agent/logs/log_request.h"
-#include "tls/port.h"
+#include "http/serve/tls_port.h"
 #include <string.h>
 
 #define BLOCK_BYTES (32u * 1024)

@@ -1,8 +1,8 @@
 #include "agent/messages/message_request.h"
 #include "base/clock.h"
+#include "http/serve/tls_port.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
-#include "tls/port.h"
 #include <inttypes.h>
 #include <string.h>
 

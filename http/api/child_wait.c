@@ -2,8 +2,8 @@
 #include "base/clock.h"
 
 #include "http/api/children.h"
-#include "http/api/render.h"
 #include "http/http_thread.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"

@@ -5,9 +5,9 @@
  * out of it. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "model/json/json.h"
 #include "model/limits.h"

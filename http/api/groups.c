@@ -1,9 +1,9 @@
 /* groups.c — named sets of children: list, members with their places, join, leave. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "model/spec/spec.h"
 

@@ -4,8 +4,8 @@
  * child's epoch goes along, so that an agent that no longer runs it can say so. */
 
 #include "http/api/handlers.h"
-#include "http/api/render.h"
 #include "http/http_thread.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "model/json/json.h"
 #include "model/json/json_text.h"

@@ -2,8 +2,8 @@
 #include "base/message.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"
-#include "http/api/render.h"
 #include "http/http_thread.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "model/spec/spec.h"
 

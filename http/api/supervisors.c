@@ -1,9 +1,9 @@
 /* supervisors.c — named sets of children: list, read, write, remove. */
 #include "base/message.h"
 #include "http/api/handlers.h"
-#include "http/api/render.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "model/spec/spec.h"
 

@@ -4,10 +4,10 @@
 #include "base/clock.h"
 #include "base/message.h"
 #include "http/auth/audit.h"
-#include "http/connections.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "http/serve/connections.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/deployments/deployments.h"
 

@@ -1,4 +1,4 @@
-#include "http/problem.h"
+#include "http/serve/problem.h"
 #include "tests/unit/http/suites.h"
 
 #include <cjson/cJSON.h>

@@ -1,4 +1,4 @@
-#include "http/connections.h"
+#include "http/serve/connections.h"
 
 #include "http/http_thread.h"
 #include "http/request.h"

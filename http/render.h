@@ -1,6 +1,6 @@
 /* render.h — records as the JSON that the API shows. Any thread. */
-#ifndef BROOD_HTTP_API_RENDER_H
-#define BROOD_HTTP_API_RENDER_H
+#ifndef BROOD_HTTP_RENDER_H
+#define BROOD_HTTP_RENDER_H
 
 #include "controlplane/controlplane.h"
 #include "raft_fsm/state.h"

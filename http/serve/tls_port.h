@@ -1,10 +1,10 @@
-/* port.h — TLS for a libmicrohttpd daemon that a uv loop drives. Loop thread only.
+/* tls_port.h — TLS for a libmicrohttpd daemon that a uv loop drives. Loop thread only.
  *
  * libmicrohttpd makes each connection's GnuTLS session and runs it. This gives the session the
  * credentials that are in force, lets it be resumed, asks for a client certificate, and answers a
  * client that speaks plain HTTP. */
-#ifndef BROOD_TLS_PORT_H
-#define BROOD_TLS_PORT_H
+#ifndef BROOD_HTTP_SERVE_TLS_PORT_H
+#define BROOD_HTTP_SERVE_TLS_PORT_H
 
 #include "tls/watch.h"
 #include <microhttpd.h>

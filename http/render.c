@@ -1,4 +1,4 @@
-#include "http/api/render.h"
+#include "http/render.h"
 
 #include "base/compare.h"
 #include "base/message.h"

@@ -1,6 +1,6 @@
 /* problem.h — problem documents (RFC 9457) and the layout of JSON text. Pure. */
-#ifndef BROOD_HTTP_PROBLEM_H
-#define BROOD_HTTP_PROBLEM_H
+#ifndef BROOD_HTTP_SERVE_PROBLEM_H
+#define BROOD_HTTP_SERVE_PROBLEM_H
 
 #include "model/fault.h"
 #include <stddef.h>

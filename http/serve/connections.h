@@ -4,8 +4,8 @@
  * libmicrohttpd 0.9.75 uses edge-triggered epoll. If a client's close arrives with its last bytes,
  * no further event follows, and the connection would stay until the idle timeout. Nor does it watch
  * a suspended connection. So each is also in an epoll set of ours, which reports only hang-ups. */
-#ifndef BROOD_HTTP_CONNECTIONS_H
-#define BROOD_HTTP_CONNECTIONS_H
+#ifndef BROOD_HTTP_SERVE_CONNECTIONS_H
+#define BROOD_HTTP_SERVE_CONNECTIONS_H
 
 #include <microhttpd.h>
 #include <netinet/in.h>

@@ -1,4 +1,4 @@
-#include "tls/port.h"
+#include "http/serve/tls_port.h"
 #include "tls/issue.h"
 #include <errno.h>
 #include <gnutls/abstract.h>

@@ -1,4 +1,4 @@
-#include "http/problem.h"
+#include "http/serve/problem.h"
 #include "model/brood.pb-c.h"
 #include "model/json/json.h"
 
