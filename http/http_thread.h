@@ -11,14 +11,9 @@
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"
-#include "http/serve/tls_port.h"
+#include "http/serve/driver.h"
 #include <microhttpd.h>
 #include <uv.h>
-
-/* To suspend and resume a connection takes three system calls, and a walk along all that are
- * suspended: more than a look-up itself. So a request lingers for this long first, where it waits
- * for just one round trip between servers. */
-#define LINGER_MS 2
 
 /* An operation on its way through the control plane's loop and back. */
 struct pending_operation {
@@ -37,25 +32,18 @@ struct http_thread {
     uv_thread_t thread;
     bool started;
     uv_loop_t loop;
-    uv_poll_t poll;         /* libmicrohttpd's epoll descriptor */
-    uv_timer_t turn_timer;  /* its time limits */
-    uv_idle_t next_turn;    /* not a timer of 0, which starves the loop in libuv 1.44 */
-    uv_timer_t wait_timer;  /* the next waiter that is due */
-    uv_timer_t sweep_timer; /* looks for clients that have gone while their request waited */
+    uv_timer_t wait_timer; /* the next waiter that is due */
     uv_async_t async;
-    struct MHD_Daemon *daemon;
-    struct tls_port *tls; /* NULL: plain HTTP */
+    struct http_driver *driver; /* NULL: it has been closed */
     struct client *client;
 
     struct waiters *waiters;
     uint64_t events_position;         /* in the ring: what waiters have been told */
     const struct events *events_ring; /* never dereferenced */
     uint64_t told_cluster_index, told_leader, told_tokens_index;
-    int hang_ups; /* an epoll descriptor with all open connections */
-    unsigned connection_count;
     struct request *requests;                              /* all that exist */
     unsigned open_count, suspended_count, lingering_count; /* of these */
-    bool closing, turning, turn_wanted, may_linger;
+    bool closing;
 
     struct server_status status;
     uint64_t status_at_ms; /* when it was asked, in the loop's time */
@@ -108,8 +96,6 @@ void http_thread_notify(struct http_thread *thread);
 uint64_t http_thread_now_ms(struct http_thread *thread);
 /* This server's place in the cluster, as of this turn. */
 const struct server_status *http_thread_status(struct http_thread *thread);
-/* Lets libmicrohttpd run soon: something was resumed. */
-void http_thread_want_turn(struct http_thread *thread);
 /* The waiters' next deadline may have moved. */
 void http_thread_arm_waiters(struct http_thread *thread);
 

@@ -217,7 +217,7 @@ static bool admit_write(struct request *request)
      * repeated the request at any earlier revision. */
     struct fault fault = {.code = FAULT_NONE};
     if (!take_idempotency_key(request, &fault)) return response_fault(request, &fault);
-    if (!tls_port_client_is_gone(request->connection)) return true;
+    if (!connections_is_disconnected(request->connection)) return true;
     /* This server or the network may have stalled for so long that the client gave up, repeated the
      * write elsewhere, and has undone it since. */
     return response_problem(request, FAULT_UNAVAILABLE, "",
@@ -275,7 +275,7 @@ static void set_suspended(struct request *request, bool suspended, bool lingers)
 
 static bool may_linger(const struct request *request)
 {
-    return request->thread->may_linger && request->pending != NULL &&
+    return http_driver_may_linger(request->thread->driver) && request->pending != NULL &&
            http_thread_now_ms(request->thread) < request->pending->linger_until_ms;
 }
 
@@ -452,7 +452,7 @@ void request_resume(struct request *request)
     if (!request->suspended) return;
     if (!request->lingers) MHD_resume_connection(request->connection);
     set_suspended(request, false, false);
-    http_thread_want_turn(request->thread);
+    http_driver_wake(request->thread->driver);
 }
 
 /* ------------------------------------------------------------------ waiting */
@@ -507,7 +507,7 @@ struct operation *request_start_operation(struct request *request, operation_fin
 void request_barrier(struct request *request, operation_finished finished)
 {
     struct operation *operation = request_start_operation(request, finished);
-    request->pending->linger_until_ms = http_thread_now_ms(request->thread) + LINGER_MS;
+    request->pending->linger_until_ms = http_thread_now_ms(request->thread) + HTTP_LINGER_MS;
     proposals_barrier(request->thread->plane->proposals, operation);
 }
 
@@ -681,9 +681,11 @@ void request_abort(struct request *request)
     }
 }
 
-void request_client_gone(struct request *request)
+bool request_disconnected(void *data)
 {
-    if (!request->suspended) return;
+    struct request *request = data;
+    if (!request->begun) return false;
+    if (!request->suspended) return true;
     /* A stream or a proxied request ends. A blocking query gets the current state, because the
      * client may only have half-closed. A pending operation finishes by itself. */
     request->client_gone = true;
@@ -699,6 +701,7 @@ void request_client_gone(struct request *request)
         request->woken = NULL;
         woken(request, WAKE_TIME);
     }
+    return true;
 }
 
 void request_completed(void *cls, struct MHD_Connection *connection, void **state,

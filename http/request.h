@@ -93,13 +93,14 @@ struct request {
     char parsed[];
 };
 
-/* libmicrohttpd's callbacks; `cls` is the thread. */
+/* The driver's callbacks (http/serve/driver.h); `cls` is the thread, `data` the request. */
 void *request_open(void *cls, const char *uri, struct MHD_Connection *connection);
 enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, const char *url,
                                const char *method, const char *version, const char *upload,
                                size_t *upload_size, void **state);
 void request_completed(void *cls, struct MHD_Connection *connection, void **state,
                        enum MHD_RequestTerminationCode why);
+bool request_disconnected(void *data);
 
 /* Routes the request once its body is complete, and again after it has waited for a leader. */
 void request_dispatch(struct request *request);
@@ -185,7 +186,5 @@ void request_cancel_call(struct request *request);
 void request_stop_waiting(struct request *request);
 /* The server is closing: ends whatever the request waits for. */
 void request_abort(struct request *request);
-/* The client has closed its side while the request was answered or waited. */
-void request_client_gone(struct request *request);
 
 #endif

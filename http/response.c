@@ -2,8 +2,8 @@
 
 #include "base/decimal.h"
 #include "http/http_thread.h"
-#include "http/serve/problem.h"
 #include "model/json/json.h"
+#include "model/json/json_text.h"
 
 #include <stdarg.h>
 #include <string.h>
@@ -67,6 +67,14 @@ static bool is_known(const struct request *request)
     return strcmp(known, "*") == 0 || strstr(known, etag) != NULL;
 }
 
+/* Takes ownership of `text`. */
+static char *indent_if_pretty(const struct request *request, char *text, size_t *size)
+{
+    if (!request->pretty) return text;
+    g_autofree char *compact = text;
+    return json_text_indent(compact, *size, size);
+}
+
 static void finish(struct request *request, unsigned status, const char *type,
                    struct MHD_Response *response)
 {
@@ -120,11 +128,7 @@ void response_json(struct request *request, unsigned status, char *text, size_t 
         response_empty(request, MHD_HTTP_NOT_MODIFIED);
         return;
     }
-    if (request->pretty) {
-        char *laid_out = json_lay_out(text, size, &size);
-        g_free(text);
-        text = laid_out;
-    }
+    text = indent_if_pretty(request, text, &size);
     response_text(request, status, "application/json", text, size);
 }
 
@@ -189,23 +193,18 @@ void response_stream(struct request *request, const char *type, size_t block_siz
 
 /* ------------------------------------------------------------------ problems */
 
-void response_fault_with(struct request *request, const struct fault *fault, const char *member,
-                         const char *value)
+void response_problem_document(struct request *request, Brood__Problem problem)
 {
     size_t size = 0;
-    char *text = problem_render(fault, request->id, member, value, &size);
-
-    if (request->pretty) {
-        char *laid_out = json_lay_out(text, size, &size);
-        g_free(text);
-        text = laid_out;
-    }
-    response_text(request, fault_http_status(fault->code), "application/problem+json", text, size);
+    problem.request_id = request->id;
+    char *text = json_encode_text(&problem.base, &size);
+    text = indent_if_pretty(request, text, &size);
+    response_text(request, problem.status, PROBLEM_CONTENT_TYPE, text, size);
 }
 
 bool response_fault(struct request *request, const struct fault *fault)
 {
-    response_fault_with(request, fault, NULL, NULL);
+    response_problem_document(request, problem_from_fault(fault));
     return false;
 }
 
@@ -225,7 +224,8 @@ bool response_problem(struct request *request, enum fault_code code, const char 
 void response_refusal(struct request *request, const struct apply_result *result)
 {
     g_autofree char *text = NULL;
-    const char *member = NULL;
+    Brood__Problem problem = problem_from_fault(&result->fault);
+    Brood__JsonValue object = BROOD__JSON_VALUE__INIT;
     size_t size = 0;
 
     if (result->child != NULL) {
@@ -233,14 +233,14 @@ void response_refusal(struct request *request, const struct apply_result *result
         request_read_unlock(request);
         text = render_child_text(view.child, view.node, &size);
         child_view_clear(&view);
-        member = "child";
+        problem.child = &object;
         request->etag = result->child->modify_index;
     } else if (result->supervisor != NULL) {
         struct supervisor_counts counts =
             state_supervisor_counts(request_read_lock(request), result->supervisor->name);
         text = render_supervisor(result->supervisor, &counts, &size);
         request_read_unlock(request); /* not sooner: `counts` points into the state */
-        member = "supervisor";
+        problem.supervisor = &object;
         request->etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
         const struct state *state = request_read_lock(request);
@@ -249,13 +249,14 @@ void response_refusal(struct request *request, const struct apply_result *result
         uint32_t penalty = state_node_penalty(state, result->node->name, NULL, state_at_ms(state));
         request_read_unlock(request);
         text = render_node(result->node, name, NULL, children, penalty, -1, &size);
-        member = "node";
+        problem.node = &object;
         request->etag = result->node->modify_index;
     } else if (result->name != NULL) {
         text = render_external_name(result->name, &size);
-        member = "name";
+        problem.name = &object;
         request->etag = result->name->modify_index;
     }
     request->shown_index = result->revision; /* the reads above saw a newer one */
-    response_fault_with(request, &result->fault, member, text);
+    object = *JSON_VALUE(text, size);
+    response_problem_document(request, problem);
 }

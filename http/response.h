@@ -5,6 +5,7 @@
 
 #include "http/render.h"
 #include "http/request.h"
+#include "http/serve/problem.h"
 #include "raft_fsm/state.h"
 
 /* JSON text, taken over (g_free). With request->etag set it carries an ETag, and a read whose
@@ -36,9 +37,8 @@ void response_text(struct request *request, unsigned status, const char *type, c
 void response_refusal(struct request *request, const struct apply_result *result);
 /* Returns false, so that a check can end with `return response_fault(…)`. */
 bool response_fault(struct request *request, const struct fault *fault);
-/* With one more member, such as the child that has the name; `value` is JSON text. */
-void response_fault_with(struct request *request, const struct fault *fault, const char *member,
-                         const char *value);
+/* For a caller that adds a member to problem_from_fault, such as the child that has the name. */
+void response_problem_document(struct request *request, Brood__Problem problem);
 /* fault_set and response_fault in one. */
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...) __attribute__((format(printf, 4, 5)));

@@ -1,5 +1,4 @@
 #include "agent/logs/log_request.h"
-#include "http/serve/tls_port.h"
 #include <string.h>
 
 #define BLOCK_BYTES (32u * 1024)
@@ -228,14 +227,18 @@ enum MHD_Result log_request_answer(struct log_request *request)
     return result;
 }
 
-void log_request_check(struct log_request *request)
+void log_request_tick(struct log_request *request)
 {
     if (!request->suspended || request->busy) return;
     /* Show a prompt, which has no newline, once the child is quiet. */
     bool has_text = request->quiet && log_reader_show_open_lines(request->reader);
     request->quiet = true;
     if (has_text || is_over(request)) resume(request);
-    if (tls_port_client_is_gone(request->connection)) log_request_end(request);
+}
+
+void log_request_disconnected(struct log_request *request)
+{
+    if (request->suspended && !request->busy) log_request_end(request);
 }
 
 void log_request_end(struct log_request *request)

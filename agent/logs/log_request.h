@@ -36,9 +36,10 @@ bool log_request_is_ready(const struct log_request *request);
 bool log_request_has_found(const struct log_request *request);
 /* Queues the answer. */
 enum MHD_Result log_request_answer(struct log_request *request);
-/* To be called periodically: sends unfinished lines, and ends the request if its client has gone.
- */
-void log_request_check(struct log_request *request);
+/* To be called periodically: sends unfinished lines, and notices that the epoch is over. */
+void log_request_tick(struct log_request *request);
+/* The client has closed its side: ends the request if it only waits for more output. */
+void log_request_disconnected(struct log_request *request);
 /* Ends the request with what has been read. A follower's answer is aborted, as it is incomplete. */
 void log_request_end(struct log_request *request);
 /* The connection is over. Freed now, or when its thread is done. */

@@ -1,6 +1,5 @@
 #include "agent/messages/message_request.h"
 #include "base/clock.h"
-#include "http/serve/tls_port.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
 #include <inttypes.h>
@@ -262,12 +261,6 @@ void message_request_end(struct message_request *request)
         channel_cancel(recipient->call);
         on_done(CHANNEL_ENDED, NULL, recipient);
     }
-}
-
-void message_request_check(struct message_request *request)
-{
-    if (!request->suspended) return;
-    if (tls_port_client_is_gone(request->connection)) message_request_end(request);
 }
 
 void message_request_close(struct message_request *request)

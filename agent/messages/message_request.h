@@ -38,8 +38,6 @@ bool message_request_has_begun(const struct message_request *request);
 bool message_request_is_ready(const struct message_request *request);
 /* Queues the answer. */
 enum MHD_Result message_request_answer(struct message_request *request);
-/* Ends the request if its client has disconnected. */
-void message_request_check(struct message_request *request);
 /* No more waiting. */
 void message_request_end(struct message_request *request);
 /* The connection is over; frees it. */

@@ -5,6 +5,7 @@
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"
 
@@ -149,7 +150,9 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
                    render_child_state(child->state), waiting->timeout_ms, colon, reason);
     }
     request->etag = child->modify_index;
-    response_fault_with(request, &fault, "child", text);
+    Brood__Problem problem = problem_from_fault(&fault);
+    problem.child = JSON_VALUE(text, size);
+    response_problem_document(request, problem);
 }
 
 static void answer_gone(struct request *request, const struct waiting *waiting)

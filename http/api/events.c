@@ -230,7 +230,9 @@ static void open_stream(struct request *request)
     request_read_unlock(request);
     if (fault.code != FAULT_NONE) {
         g_autofree char *number = g_strdup_printf("%" G_GUINT64_FORMAT, oldest);
-        response_fault_with(request, &fault, "oldest_index", number);
+        Brood__Problem problem = problem_from_fault(&fault);
+        problem.oldest_index = JSON_VALUE(number, strlen(number));
+        response_problem_document(request, problem);
         return;
     }
     stream.index = has_after ? after : oldest;

@@ -76,7 +76,9 @@ static void wait_done(struct request *request, const Brood__Deployment *deployme
     fault_set(&fault, FAULT_CONFLICT, "", "the state of %s is %s%s%s", deployment->id,
               json_enum_name(&brood__deployment__state__descriptor, (int)deployment->state),
               deployment->reason[0] != '\0' ? ": " : "", deployment->reason);
-    response_fault_with(request, &fault, "deployment", shown);
+    Brood__Problem problem = problem_from_fault(&fault);
+    problem.deployment = JSON_VALUE(shown, size);
+    response_problem_document(request, problem);
 }
 
 /* Any manifest can name another team's owner. */

@@ -1,49 +1,19 @@
 #include "http/serve/connections.h"
 
-#include "http/http_thread.h"
-#include "http/request.h"
-
 #include <arpa/inet.h>
+#include <errno.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 static int descriptor_of(struct MHD_Connection *handle)
 {
     return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
-void connections_notify(void *cls, struct MHD_Connection *handle, void **context,
-                        enum MHD_ConnectionNotificationCode code)
-{
-    struct http_thread *thread = cls;
-    struct connection *connection = *context;
-
-    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        connection = g_new0(struct connection, 1);
-        connection->handle = handle;
-        connection->tls = tls_connection_open(thread->tls, handle);
-        struct epoll_event hang_up = {.events = EPOLLRDHUP, .data.ptr = connection};
-        if (epoll_ctl(thread->hang_ups, EPOLL_CTL_ADD, descriptor_of(handle), &hang_up) != 0)
-            shutdown(descriptor_of(handle), SHUT_RDWR); /* unwatched, it might stay for ever */
-        thread->connection_count += 1;
-        *context = connection;
-        return;
-    }
-    /* libmicrohttpd reports a request as completed only if it has called request_access for it. The
-     * connection may break, or the headers be refused, before that. */
-    if (connection->request != NULL) {
-        void *state = connection->request;
-        request_completed(thread, handle, &state, MHD_REQUEST_TERMINATED_READ_ERROR);
-    }
-    epoll_ctl(thread->hang_ups, EPOLL_CTL_DEL, descriptor_of(handle), NULL);
-    thread->connection_count -= 1;
-    *context = NULL;
-    tls_connection_close(connection->tls);
-    g_free(connection);
-}
-
-struct connection *connections_find(struct MHD_Connection *handle)
+struct http_connection *connections_find(struct MHD_Connection *handle)
 {
     return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
@@ -79,21 +49,62 @@ bool connections_is_local(struct MHD_Connection *handle)
     return strcmp(client, own) == 0 || strcmp(client, "127.0.0.1") == 0;
 }
 
-void connections_sweep(struct http_thread *thread)
+bool connections_is_disconnected(struct MHD_Connection *handle)
 {
-    if (thread->connection_count == 0) return;
-    g_autofree struct epoll_event *events = g_new(struct epoll_event, thread->connection_count);
-    int count = epoll_wait(thread->hang_ups, events, (int)thread->connection_count, 0);
+    struct pollfd socket = {.fd = descriptor_of(handle), .events = POLLRDHUP};
+    /* With TLS an alert comes before the end, and would look like more to read. */
+    if (connections_find(handle)->tls != NULL) return poll(&socket, 1, 0) > 0;
+    char byte;
+    ssize_t size = recv(socket.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
+}
+
+/* ------------------------------------------------------------------ for the driver */
+
+bool connections_init(struct connections *connections)
+{
+    *connections = (struct connections){.hang_ups = epoll_create1(EPOLL_CLOEXEC)};
+    return connections->hang_ups >= 0;
+}
+
+void connections_clear(struct connections *connections)
+{
+    g_assert(connections->count == 0);
+    if (connections->hang_ups >= 0) close(connections->hang_ups);
+}
+
+struct http_connection *connections_add(struct connections *connections,
+                                        struct MHD_Connection *handle, struct tls_connection *tls)
+{
+    struct http_connection *connection = g_new0(struct http_connection, 1);
+    connection->handle = handle;
+    connection->tls = tls;
+    struct epoll_event hang_up = {.events = EPOLLRDHUP, .data.ptr = connection};
+    if (epoll_ctl(connections->hang_ups, EPOLL_CTL_ADD, descriptor_of(handle), &hang_up) != 0)
+        shutdown(descriptor_of(handle), SHUT_RDWR); /* unwatched, it might stay for ever */
+    connections->count += 1;
+    return connection;
+}
+
+void connections_remove(struct connections *connections, struct http_connection *connection)
+{
+    epoll_ctl(connections->hang_ups, EPOLL_CTL_DEL, descriptor_of(connection->handle), NULL);
+    connections->count -= 1;
+    tls_connection_close(connection->tls);
+    g_free(connection);
+}
+
+void connections_sweep(struct connections *connections, bool (*on_disconnect)(void *request))
+{
+    if (connections->count == 0) return;
+    g_autofree struct epoll_event *events = g_new(struct epoll_event, connections->count);
+    int count = epoll_wait(connections->hang_ups, events, (int)connections->count, 0);
 
     for (int i = 0; i < count; i++) {
-        const struct connection *connection = events[i].data.ptr;
-        struct request *request = connection->request;
-        if (!tls_port_client_is_gone(connection->handle)) continue;
-        if (request != NULL && request->begun) {
-            request_client_gone(request);
-        } else {
-            /* Causes an epoll event, on which libmicrohttpd closes it. */
-            shutdown(descriptor_of(connection->handle), SHUT_RDWR);
-        }
+        const struct http_connection *connection = events[i].data.ptr;
+        if (!connections_is_disconnected(connection->handle)) continue;
+        if (connection->request != NULL && on_disconnect(connection->request)) continue;
+        /* Causes an epoll event, on which libmicrohttpd closes it. */
+        shutdown(descriptor_of(connection->handle), SHUT_RDWR);
     }
 }

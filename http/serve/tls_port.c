@@ -1,9 +1,10 @@
 #include "http/serve/tls_port.h"
+#include "http/serve/problem.h"
+#include "model/json/json.h"
 #include "tls/issue.h"
 #include <errno.h>
 #include <gnutls/abstract.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <string.h>
 #include <time.h>
 
@@ -25,7 +26,7 @@ enum phase {
     PHASE_NEW,
     PHASE_HANDSHAKE,
     PHASE_ESTABLISHED,
-    PHASE_PLAIN, /* it has been told; what it sends is dropped until it closes */
+    PHASE_PLAIN, /* it has been refused; what it sends is dropped until it closes */
     PHASE_LATE,
 };
 
@@ -101,17 +102,19 @@ static int on_finished(gnutls_session_t session, unsigned type, unsigned when, u
 
 /* ---- reading */
 
-static void tell_plain_client(struct tls_connection *connection)
+static void refuse_plain_http(struct tls_connection *connection)
 {
-    static const char body[] =
-        "{\"type\":\"about:blank\",\"title\":\"invalid\",\"status\":400,\"code\":\"invalid\","
-        "\"detail\":\"this port speaks TLS: use https:// and the cluster's CA certificate\","
-        "\"field\":\"\",\"retryable\":false}\n";
-    g_autofree char *answer =
+    struct fault fault;
+    fault_set(&fault, FAULT_INVALID, "",
+              "this port speaks TLS: use https:// and the cluster's CA certificate");
+    Brood__Problem problem = problem_from_fault(&fault);
+    size_t size = 0;
+    g_autofree char *body = json_encode_text(&problem.base, &size);
+    g_autofree char *response =
         g_strdup_printf("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n"
-                        "Content-Type: application/problem+json\r\nContent-Length: %zu\r\n\r\n%s",
-                        strlen(body), body);
-    send(connection->fd, answer, strlen(answer), MSG_NOSIGNAL); /* a new socket has room for it */
+                        "Content-Type: " PROBLEM_CONTENT_TYPE "\r\nContent-Length: %zu\r\n\r\n%s\n",
+                        size + 1, body);
+    send(connection->fd, response, strlen(response), MSG_NOSIGNAL); /* a new socket has room */
     shutdown(connection->fd, SHUT_WR); /* a close with unread bytes would reset the connection */
     connection->phase = PHASE_PLAIN;
 }
@@ -128,7 +131,7 @@ static ssize_t receive(struct tls_connection *connection, char *bytes, size_t si
     if (connection->phase == PHASE_ESTABLISHED) return got;
     if (got <= 0) return got < 0 && errno == EAGAIN ? park(connection) : got;
     if (connection->phase == PHASE_NEW) {
-        if (g_ascii_isupper(bytes[0])) tell_plain_client(connection); /* a method */
+        if (g_ascii_isupper(bytes[0])) refuse_plain_http(connection); /* a method */
         else connection->phase = PHASE_HANDSHAKE;
     }
     return connection->phase == PHASE_PLAIN ? park(connection) : got;
@@ -149,22 +152,6 @@ static ssize_t pull(gnutls_transport_ptr_t data, void *bytes, size_t size)
     memcpy(bytes, connection->ahead + connection->from, size);
     connection->from += size;
     return (ssize_t)size;
-}
-
-static int descriptor_of(struct MHD_Connection *handle)
-{
-    return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-}
-
-bool tls_port_client_is_gone(struct MHD_Connection *handle)
-{
-    struct pollfd socket = {.fd = descriptor_of(handle), .events = POLLRDHUP};
-    /* With TLS an alert comes before the end, and would look like more to read. */
-    if (MHD_get_connection_info(handle, MHD_CONNECTION_INFO_GNUTLS_SESSION) != NULL)
-        return poll(&socket, 1, 0) > 0;
-    char byte;
-    ssize_t size = recv(socket.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-    return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
 }
 
 /* ---- connections */
@@ -195,7 +182,7 @@ struct tls_connection *tls_connection_open(struct tls_port *port, struct MHD_Con
     struct tls_connection *connection = g_new0(struct tls_connection, 1);
     connection->port = port;
     connection->handle = handle;
-    connection->fd = descriptor_of(handle);
+    connection->fd = MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     connection->session =
         MHD_get_connection_info(handle, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
     connection->credentials = tls_watch_current(port->watch);

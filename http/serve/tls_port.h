@@ -40,7 +40,4 @@ bool tls_connection_identify(struct tls_connection *connection, struct tls_ident
 /* The names in the watch's certificate when the connection began; borrowed. */
 const char *const *tls_connection_own_names(const struct tls_connection *connection);
 
-/* Has the client of a connection, with TLS or without, closed its side? */
-bool tls_port_client_is_gone(struct MHD_Connection *handle);
-
 #endif

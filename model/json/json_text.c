@@ -120,3 +120,44 @@ bool json_text_plain_string(struct json_text value, struct json_text *string)
     *string = (struct json_text){value.text + 1, value.size - 2};
     return true;
 }
+
+static void new_line(GString *out, size_t depth)
+{
+    g_string_append_c(out, '\n');
+    for (size_t i = 0; i < depth; i++)
+        g_string_append(out, "  ");
+}
+
+char *json_text_indent(const char *text, size_t size, size_t *indented_size)
+{
+    GString *out = g_string_sized_new(size * 2);
+    size_t depth = 0;
+    bool quoted = false;
+
+    for (size_t i = 0; i < size; i++) {
+        char c = text[i];
+        if (quoted) {
+            g_string_append_c(out, c);
+            if (c == '\\' && i + 1 < size) g_string_append_c(out, text[++i]);
+            else if (c == '"') quoted = false;
+        } else if ((c == '{' || c == '[') && i + 1 < size &&
+                   (text[i + 1] == '}' || text[i + 1] == ']')) {
+            g_string_append_c(out, c);
+            g_string_append_c(out, text[++i]);
+        } else if (c == '{' || c == '[') {
+            g_string_append_c(out, c);
+            new_line(out, ++depth);
+        } else if (c == '}' || c == ']') {
+            new_line(out, depth > 0 ? --depth : 0);
+            g_string_append_c(out, c);
+        } else {
+            g_string_append_c(out, c);
+            quoted = c == '"';
+            if (c == ',') new_line(out, depth);
+            if (c == ':') g_string_append_c(out, ' ');
+        }
+    }
+    g_string_append_c(out, '\n');
+    *indented_size = out->len;
+    return g_string_free(out, FALSE);
+}

@@ -16,6 +16,10 @@ struct json_text {
  * zero-terminated, its length in *compact_size. */
 char *json_text_compact(const char *text, size_t size, size_t *compact_size);
 
+/* The reverse, for text without white space: a line for each member and element, indented by two
+ * spaces, and a final newline. Newly allocated, its length in *indented_size. */
+char *json_text_indent(const char *text, size_t size, size_t *indented_size);
+
 /* The value of the key `key` (which needs no escapes) of an object, in the text. False: it is no
  * object, or has no such key. */
 bool json_text_member(struct json_text object, const char *key, struct json_text *value);

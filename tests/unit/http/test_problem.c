@@ -1,4 +1,6 @@
 #include "http/serve/problem.h"
+#include "model/json/json.h"
+#include "model/json/json_text.h"
 #include "tests/unit/http/suites.h"
 
 #include <cjson/cJSON.h>
@@ -17,7 +19,9 @@ START_TEST(every_code_has_a_whole_document)
 
     g_strlcpy(fault.field, "/spec/command/0", sizeof fault.field);
     g_strlcpy(fault.detail, "it is \"so\"\n", sizeof fault.detail);
-    g_autofree char *text = problem_render(&fault, "r-1", NULL, NULL, &size);
+    Brood__Problem problem = problem_from_fault(&fault);
+    problem.request_id = (char *)"r-1";
+    g_autofree char *text = json_encode_text(&problem.base, &size);
     cJSON *document = cJSON_ParseWithLength(text, size);
     ck_assert_ptr_nonnull(document);
     ck_assert_uint_eq(size, strlen(text));
@@ -39,7 +43,9 @@ START_TEST(a_member_may_be_added)
 {
     struct fault fault = {.code = FAULT_EXISTS};
     size_t size = 0;
-    g_autofree char *text = problem_render(&fault, "r", "child", "{\"a\":1}", &size);
+    Brood__Problem problem = problem_from_fault(&fault);
+    problem.child = JSON_VALUE("{\"a\":1}", 7);
+    g_autofree char *text = json_encode_text(&problem.base, &size);
     ck_assert(g_str_has_suffix(text, ",\"child\":{\"a\":1}}"));
 }
 END_TEST
@@ -50,20 +56,21 @@ START_TEST(a_text_cut_within_a_character_is_still_utf8)
     size_t size = 0;
     memset(fault.detail, 'x', sizeof fault.detail - 1);
     fault.detail[sizeof fault.detail - 2] = (char)0xc3;
-    g_autofree char *text = problem_render(&fault, "r", NULL, NULL, &size);
+    Brood__Problem problem = problem_from_fault(&fault);
+    g_autofree char *text = json_encode_text(&problem.base, &size);
     ck_assert(g_utf8_validate(text, (gssize)size, NULL));
 }
 END_TEST
 
-START_TEST(laid_out_json_means_the_same)
+START_TEST(indented_json_means_the_same)
 {
     const char *text = "{\"a\":[1,{\"b\":\"x,{}[]:\\\"\\\\\"}],\"c\":{},\"d\":[],\"e\":null}";
     size_t size = 0;
-    g_autofree char *laid_out = json_lay_out(text, strlen(text), &size);
-    cJSON *before = cJSON_Parse(text), *after = cJSON_ParseWithLength(laid_out, size);
+    g_autofree char *indented = json_text_indent(text, strlen(text), &size);
+    cJSON *before = cJSON_Parse(text), *after = cJSON_ParseWithLength(indented, size);
     ck_assert_ptr_nonnull(after);
     ck_assert(cJSON_Compare(before, after, true));
-    ck_assert_ptr_nonnull(strstr(laid_out, "\n  \"c\": {},\n"));
+    ck_assert_ptr_nonnull(strstr(indented, "\n  \"c\": {},\n"));
     cJSON_Delete(before);
     cJSON_Delete(after);
 }
@@ -75,6 +82,6 @@ TCase *problem_tests(void)
     tcase_add_loop_test(tests, every_code_has_a_whole_document, FAULT_NONE + 1, FAULT_CODES);
     tcase_add_test(tests, a_member_may_be_added);
     tcase_add_test(tests, a_text_cut_within_a_character_is_still_utf8);
-    tcase_add_test(tests, laid_out_json_means_the_same);
+    tcase_add_test(tests, indented_json_means_the_same);
     return tests;
 }
