@@ -3,6 +3,7 @@
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"
 
@@ -316,22 +317,27 @@ void reading_begin(struct request *request)
 
 /* ------------------------------------------------------------------ lists */
 
+void list_init(struct list *list, struct request *request)
+{
+    *list = (struct list){.request = request, .text = g_string_sized_new(4096), .limit = SIZE_MAX};
+    g_string_append(list->text, "{\"items\":[");
+}
+
 bool list_open(struct list *list, struct request *request)
 {
     const char *cursor = request_parameter(request, "cursor");
+    bool has_cursor = cursor != NULL && *cursor != '\0';
     uint64_t limit = LIMIT_LIST_DEFAULT;
 
     if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &limit)) return false;
-    *list = (struct list){.request = request, .limit = limit};
-    if (cursor != NULL && *cursor != '\0') {
-        list->after = cursor_decode(cursor);
-        if (list->after == NULL) {
-            return response_problem(request, FAULT_INVALID, "/cursor",
-                                    "query parameter 'cursor' must be a next_cursor of this list");
-        }
+    char *after = has_cursor ? cursor_decode(cursor) : NULL;
+    if (has_cursor && after == NULL) {
+        return response_problem(request, FAULT_INVALID, "/cursor",
+                                "query parameter 'cursor' must be a next_cursor of this list");
     }
-    list->text = g_string_sized_new(4096);
-    g_string_append(list->text, "{\"items\":[");
+    list_init(list, request);
+    list->limit = limit;
+    list->after = after;
     return true;
 }
 
@@ -356,6 +362,13 @@ void list_add(struct list *list, const char *name, const char *text, size_t size
     list->count++;
 }
 
+void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message)
+{
+    size_t size = 0;
+    g_autofree char *text = json_encode_text(message, &size);
+    list_add(list, name, text, size);
+}
+
 void list_clear(struct list *list)
 {
     if (list->text != NULL) g_string_free(list->text, TRUE);
@@ -375,6 +388,8 @@ void list_answer(struct list *list)
     } else {
         g_string_append(text, "null}");
     }
-    response_string(list->request, MHD_HTTP_OK, g_steal_pointer(&list->text));
+    size_t size = text->len;
+    response_json(list->request, MHD_HTTP_OK, g_string_free(g_steal_pointer(&list->text), FALSE),
+                  size);
     list_clear(list);
 }

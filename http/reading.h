@@ -19,7 +19,8 @@ void reading_reach(struct request *request, uint64_t revision);
  * must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
 
-/* ---- lists */
+/* ---- lists: {"items":[…],"next_cursor":…}, written item by item, since most items are cached text
+ */
 
 struct list {
     struct request *request;
@@ -29,7 +30,9 @@ struct list {
     size_t limit, count;
     bool more;
 };
-/* Reads ?limit and ?cursor; false after answering with a problem. */
+/* Begins a list that always fits one page. The names of its items may be NULL. */
+void list_init(struct list *list, struct request *request);
+/* Begins a page. Reads ?limit and ?cursor; false after answering with a problem. */
 bool list_open(struct list *list, struct request *request);
 /* Puts the items under `key` instead of "items", after a member "name". Before the first item. */
 void list_set_key(struct list *list, const char *key, const char *name);
@@ -37,6 +40,7 @@ void list_set_key(struct list *list, const char *key, const char *name);
 bool list_has_room(struct list *list);
 /* Adds the JSON text of the item called `name`. */
 void list_add(struct list *list, const char *name, const char *text, size_t size);
+void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);
 /* Answers, and clears the list. */
 void list_answer(struct list *list);
 void list_clear(struct list *list);

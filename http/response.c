@@ -162,25 +162,12 @@ void response_child(struct request *request, unsigned status, struct child_view 
     child_view_clear(&view);
 }
 
-void response_string(struct request *request, unsigned status, GString *text)
-{
-    size_t size = text->len;
-    response_json(request, status, g_string_free(text, FALSE), size);
-}
-
-void response_format(struct request *request, unsigned status, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    char *text = g_strdup_vprintf(format, arguments);
-    va_end(arguments);
-    response_json(request, status, text, strlen(text));
-}
-
 void response_action(struct request *request, unsigned status, const char *action)
 {
-    response_format(request, status, "{\"name\":\"%s\",\"action\":\"%s\"}", request->arguments[0],
-                    action);
+    Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
+    response.name = (char *)request->arguments[0];
+    response.action = (char *)action;
+    response_message(request, status, &response.base);
 }
 
 void response_stream(struct request *request, const char *type, size_t block_size,

@@ -13,12 +13,7 @@
 void response_json(struct request *request, unsigned status, char *text, size_t size);
 /* A message as JSON. */
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message);
-/* JSON text from a format. Strings are not escaped: pass only validated names and literals. */
-void response_format(struct request *request, unsigned status, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-/* JSON text in a GString, taken over. */
-void response_string(struct request *request, unsigned status, GString *text);
-/* {"name","action"}: what a write does, or would do, to the object in the path. */
+/* An ActionResponse: what a write does, or would do, to the object in the path. */
 void response_action(struct request *request, unsigned status, const char *action);
 /* A child with its ETag. Takes the view's references over. */
 void response_child(struct request *request, unsigned status, struct child_view view,

@@ -1,8 +1,8 @@
 #include "agent/messages/message_request.h"
 #include "base/clock.h"
+#include "base/message.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
-#include <inttypes.h>
 #include <string.h>
 
 #define BODY_BYTES (512u * 1024) /* LIMIT_CALL_MEMBERS names, and the message */
@@ -13,7 +13,7 @@ struct recipient {
     char *name;
     uint64_t epoch;
     struct channel_call *call; /* NULL: it is over */
-    GString *reply;            /* as JSON; NULL: none yet */
+    Brood__JsonValue *reply;   /* a Reply or a FailedReply; NULL: none yet */
 };
 
 struct message_request {
@@ -54,27 +54,16 @@ static void resume(struct message_request *request)
     request->hooks.wake(request->hooks.data);
 }
 
-static void reply_open(struct recipient *recipient, const char *status)
-{
-    recipient->reply = g_string_new(NULL);
-    g_string_append_printf(recipient->reply, "{\"name\":\"%s\",\"status\":\"%s\"", recipient->name,
-                           status);
-}
-
-static void reply_close(struct recipient *recipient)
-{
-    struct message_request *request = recipient->request;
-    g_string_append_printf(recipient->reply, ",\"ms\":%" PRIu64 "}",
-                           clock_boot_ms() - request->begun_ms);
-}
-
 static void fail(struct recipient *recipient, const char *status, enum fault_code code,
                  const char *detail)
 {
-    reply_open(recipient, status);
-    g_string_append_printf(recipient->reply, ",\"code\":\"%s\",\"detail\":\"%s\"",
-                           fault_code_name(code), detail); /* texts of ours: nothing to escape */
-    reply_close(recipient);
+    Brood__FailedReply reply = BROOD__FAILED_REPLY__INIT;
+    reply.name = recipient->name;
+    reply.status = (char *)status;
+    reply.code = (char *)fault_code_name(code);
+    reply.detail = (char *)detail;
+    reply.ms = clock_boot_ms() - recipient->request->begun_ms;
+    recipient->reply = json_value_new(json_encode_text(&reply.base, NULL));
 }
 
 static void succeed(struct recipient *recipient, const struct channel_line *line)
@@ -86,13 +75,12 @@ static void succeed(struct recipient *recipient, const struct channel_line *line
         return;
     }
     request->reply_bytes += size;
-    reply_open(recipient, "ok");
-    if (request->is_call) {
-        g_string_append(recipient->reply, ",\"body\":");
-        g_string_append_len(recipient->reply, size > 0 ? line->body.text : "null",
-                            size > 0 ? (gssize)size : 4);
-    }
-    reply_close(recipient);
+    Brood__Reply reply = BROOD__REPLY__INIT;
+    Brood__JsonValue *body = size > 0 ? JSON_VALUE(line->body.text, size) : JSON_VALUE("null", 4);
+    reply.name = recipient->name;
+    reply.body = request->is_call ? body : NULL;
+    reply.ms = clock_boot_ms() - request->begun_ms;
+    recipient->reply = json_value_new(json_encode_text(&reply.base, NULL));
 }
 
 static void conclude(struct recipient *recipient, enum channel_outcome outcome,
@@ -234,16 +222,16 @@ bool message_request_is_ready(const struct message_request *request)
 enum MHD_Result message_request_answer(struct message_request *request)
 {
     g_assert(message_request_is_ready(request));
-    GString *text = g_string_new("{\"replies\":[");
-    for (size_t i = 0; i < request->count; i++) {
-        if (i > 0) g_string_append_c(text, ',');
-        g_string_append_len(text, request->recipients[i].reply->str,
-                            (gssize)request->recipients[i].reply->len);
-    }
-    g_string_append(text, "]}");
+    Brood__Replies replies = BROOD__REPLIES__INIT;
+    replies.n_replies = request->count;
+    replies.replies = g_new(Brood__JsonValue *, request->count);
+    for (size_t i = 0; i < request->count; i++)
+        replies.replies[i] = request->recipients[i].reply;
+    size_t size = 0;
+    g_autofree char *text = json_encode_text(&replies.base, &size);
+    g_free(replies.replies);
     struct MHD_Response *response =
-        MHD_create_response_from_buffer(text->len, text->str, MHD_RESPMEM_MUST_COPY);
-    g_string_free(text, TRUE);
+        MHD_create_response_from_buffer(size, text, MHD_RESPMEM_MUST_COPY);
     if (response == NULL) return MHD_NO;
     MHD_add_response_header(response, "Content-Type", "application/json");
     enum MHD_Result result = MHD_queue_response(request->connection, MHD_HTTP_OK, response);
@@ -268,7 +256,7 @@ void message_request_close(struct message_request *request)
     for (size_t i = 0; i < request->count; i++) {
         struct recipient *recipient = &request->recipients[i];
         if (recipient->call != NULL) channel_cancel(recipient->call);
-        if (recipient->reply != NULL) g_string_free(recipient->reply, TRUE);
+        message_free(recipient->reply);
         g_free(recipient->name);
     }
     g_free(request->recipients);

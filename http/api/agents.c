@@ -239,7 +239,9 @@ void agents_assignments(struct request *request)
 
 static void report_done(struct request *request, struct apply_result *result)
 {
-    response_format(request, MHD_HTTP_OK, "{\"index\":%" G_GUINT64_FORMAT "}", result->revision);
+    Brood__ReportResponse response = BROOD__REPORT_RESPONSE__INIT;
+    response.index = result->revision;
+    response_message(request, MHD_HTTP_OK, &response.base);
 }
 
 void agents_report(struct request *request)

@@ -62,8 +62,9 @@ static Brood__Deployment *message_of(const struct state *state, const struct dep
 /* ------------------------------------------------------------------ one deployment */
 
 struct showing {
-    char *id, *prefix;
+    char *id;
     deployment_shown shown;
+    Brood__ApplyResponse *applied; /* or NULL */
     Brood__Deployment *message;
     size_t asked;      /* of its failing children */
     uint64_t until_ms; /* of the wait, and then of the reading of output */
@@ -74,7 +75,7 @@ static void showing_free(void *data)
     struct showing *showing = data;
     message_free(showing->message);
     g_free(showing->id);
-    g_free(showing->prefix);
+    message_free(showing->applied);
     g_free(showing);
 }
 
@@ -107,7 +108,7 @@ static void read_next_tail(struct request *request)
                                       .done = on_tail};
         if (failing->node != NULL && logs_ask_agent(request, failing->node, path, call)) return;
     }
-    showing->shown(request, showing->message, showing->prefix);
+    showing->shown(request, showing->message, showing->applied);
 }
 
 static struct waiter_interest interest_in(const char *id)
@@ -146,19 +147,20 @@ static void look(struct request *request, enum wake_reason reason)
 }
 
 void deployment_show(struct request *request, uint64_t number, uint64_t wait_ms,
-                     deployment_shown shown, char *prefix)
+                     deployment_shown shown, Brood__ApplyResponse *applied)
 {
     struct showing showing = {.id = deployment_id(number),
-                              .prefix = prefix,
+                              .applied = applied,
                               .shown = shown,
                               .until_ms = http_thread_now_ms(request->thread) + wait_ms};
     request_set_data(request, g_memdup2(&showing, sizeof showing), showing_free);
     look(request, wait_ms > 0 ? WAKE_EVENT : WAKE_TIME);
 }
 
-static void answer(struct request *request, const Brood__Deployment *deployment, const char *prefix)
+static void answer(struct request *request, const Brood__Deployment *deployment,
+                   const Brood__ApplyResponse *applied)
 {
-    (void)prefix;
+    (void)applied;
     response_message(request, MHD_HTTP_OK, &deployment->base);
 }
 
@@ -218,10 +220,8 @@ static bool list_one(const struct deployment *deployment, void *data)
                            head->create_index, NULL))
         return true;
     if (!list_has_room(list)) return false;
-    size_t size;
     message_autofree Brood__Deployment *message = summary_of(deployment);
-    g_autofree char *text = json_encode_text(&message->base, &size);
-    list_add(list, head->id, text, size);
+    list_add_message(list, head->id, &message->base);
     return true;
 }
 

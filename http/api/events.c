@@ -282,12 +282,11 @@ void children_events(struct request *request)
         children_answer_none(request, name);
         return;
     }
-    GString *out = g_string_new("{\"items\":[");
+    struct list list;
+    list_init(&list, request);
     for (guint i = events->len; i > 0; i--) {
         g_autofree char *text = render_event(events->pdata[i - 1], &size);
-        g_string_append_len(out, text, (gssize)size);
-        if (i > 1) g_string_append_c(out, ',');
+        list_add(&list, NULL, text, size);
     }
-    g_string_append(out, "],\"next_cursor\":null}");
-    response_string(request, MHD_HTTP_OK, out);
+    list_answer(&list);
 }

@@ -2,24 +2,23 @@
 #include "base/message.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/reading.h"
 #include "http/response.h"
-#include "model/json/json.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/history.h"
 
-static GString *append_generation(GString *text, const GArray *all, guint position)
+/* For message_free. */
+static Brood__Generation *generation_at(const GArray *all, guint position)
 {
     const struct generation *generation = &g_array_index(all, struct generation, position);
-    message_autofree Brood__Generation *message = message_new(&brood__generation__descriptor);
+    Brood__Generation *message = message_new(&brood__generation__descriptor);
     MESSAGE_SET(message, generation, generation->number);
     if (generation->at_ms != 0) MESSAGE_SET(message, at, generation->at_ms);
     if (generation->deployment != 0) message->deployment = deployment_id(generation->deployment);
     message->spec = spec_unpack(generation->spec);
     spec_fill_defaults(message->spec);
-    size_t size;
-    g_autofree char *json = json_encode_text(&message->base, &size);
-    return g_string_append_len(text, json, (gssize)size);
+    return message;
 }
 
 static void answer(struct request *request, const struct child_record *child, uint64_t number)
@@ -27,14 +26,17 @@ static void answer(struct request *request, const struct child_record *child, ui
     g_autoptr(GArray) all = child_generations(child);
     uint64_t oldest = child->generation + 1 - all->len;
     if (number == 0) {
-        GString *text = g_string_new("{\"items\":[");
-        for (guint i = 0; i < all->len; i++)
-            append_generation(g_string_append(text, i > 0 ? "," : ""), all, i);
-        response_string(request, MHD_HTTP_OK, g_string_append(text, "],\"next_cursor\":null}"));
+        struct list list;
+        list_init(&list, request);
+        for (guint i = 0; i < all->len; i++) {
+            message_autofree Brood__Generation *generation = generation_at(all, i);
+            list_add_message(&list, NULL, &generation->base);
+        }
+        list_answer(&list);
     } else if (number >= oldest && number <= child->generation) {
-        response_string(
-            request, MHD_HTTP_OK,
-            append_generation(g_string_new(NULL), all, (guint)(child->generation - number)));
+        message_autofree Brood__Generation *generation =
+            generation_at(all, (guint)(child->generation - number));
+        response_message(request, MHD_HTTP_OK, &generation->base);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "/generation",
                          "of '%s' the generations %" G_GUINT64_FORMAT " to %" G_GUINT64_FORMAT

@@ -126,9 +126,10 @@ void groups_get(struct request *request)
 static void joined(struct request *request, struct apply_result *result)
 {
     unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
-    response_format(request, request->dry_run ? MHD_HTTP_OK : status,
-                    "{\"group\":\"%s\",\"name\":\"%s\"}", request->arguments[0],
-                    request->arguments[1]);
+    Brood__MemberResponse response = BROOD__MEMBER_RESPONSE__INIT;
+    response.group = (char *)request->arguments[0];
+    response.name = (char *)request->arguments[1];
+    response_message(request, request->dry_run ? MHD_HTTP_OK : status, &response.base);
 }
 
 static void left(struct request *request, struct apply_result *result)

@@ -13,63 +13,51 @@
 
 #define TIMEOUT_DEFAULT_MS 300000
 
-static void append_diff(GString *text, const Brood__PlanStep *step)
+static Brood__JsonValue *diff_of(const Brood__PlanStep *step)
 {
+    if (!step->has_before) return json_value_new(g_strdup("[]"));
     message_autofree Brood__ChildSpec *before =
         brood__child_spec__unpack(NULL, step->before.len, step->before.data);
     message_autofree Brood__ChildSpec *after =
         brood__child_spec__unpack(NULL, step->after.len, step->after.data);
     cJSON *diff = spec_diff(before, after);
-    g_autofree char *printed = cJSON_PrintUnformatted(diff);
-    g_string_append(text, printed);
+    Brood__JsonValue *value = json_value_new(cJSON_PrintUnformatted(diff));
     cJSON_Delete(diff);
+    return value;
 }
 
-/* The schema has no type for a value of any kind, so `diff` is added to the step's text. */
-static void append_step(GString *text, const Brood__PlanStep *step)
+/* For message_free. */
+static Brood__ApplyResponse *response_of(const struct apply_result *result)
 {
-    size_t size = 0;
-    g_autofree char *step_text = json_encode_text(&step->base, &size);
-    g_string_append_len(text, step_text, (gssize)size - 1);
-    g_string_append(text, ",\"diff\":");
-    if (step->has_before) append_diff(text, step);
-    else g_string_append(text, "[]");
-    g_string_append_c(text, '}');
-}
-
-/* Without its closing brace. */
-static GString *answer_of(const struct apply_result *result)
-{
-    GString *text = g_string_new("{\"deployment\":");
-    g_autofree char *id = deployment_id(result->deployment);
-    if (result->deployment != 0) g_string_append_printf(text, "\"%s\"", id);
-    else g_string_append(text, "null");
-    g_string_append_printf(text,
-                           ",\"changed\":%s,\"plan_id\":\"%016" G_GINT64_MODIFIER "x\",\"plan\":[",
-                           result->changed ? "true" : "false", result->plan_id);
-    for (guint i = 0; result->plan != NULL && i < result->plan->len; i++) {
-        if (i > 0) g_string_append_c(text, ',');
-        append_step(text, result->plan->pdata[i]);
+    Brood__ApplyResponse *response = message_new(&brood__apply_response__descriptor);
+    if (result->deployment != 0) response->deployment = deployment_id(result->deployment);
+    response->changed = result->changed;
+    response->plan_id = g_strdup_printf("%016" G_GINT64_MODIFIER "x", result->plan_id);
+    response->n_plan = result->plan != NULL ? result->plan->len : 0;
+    response->plan = g_new(Brood__PlanStep *, response->n_plan);
+    for (size_t i = 0; i < response->n_plan; i++) {
+        response->plan[i] = message_copy(result->plan->pdata[i]);
+        response->plan[i]->diff = diff_of(response->plan[i]);
     }
-    g_string_append(text, "],\"left_over\":[");
-    for (guint i = 0; result->left_over != NULL && i < result->left_over->len; i++) {
-        g_string_append_printf(text, "%s\"%s\"", i > 0 ? "," : "",
-                               (const char *)result->left_over->pdata[i]);
-    }
-    g_string_append_printf(text, "],\"supervisor_action\":\"%s\",\"index\":%" G_GUINT64_FORMAT,
-                           result->supervisor_action != NULL ? result->supervisor_action : "none",
-                           result->revision);
-    return text;
+    response->n_left_over = result->left_over != NULL ? result->left_over->len : 0;
+    response->left_over = g_new(char *, response->n_left_over);
+    for (size_t i = 0; i < response->n_left_over; i++)
+        response->left_over[i] = g_strdup(result->left_over->pdata[i]);
+    response->supervisor_action = g_strdup(result->supervisor_action);
+    response->index = result->revision;
+    return response;
 }
 
 /* A wait whose time is up is no 504, which `curl --retry` would repeat. */
 static void wait_done(struct request *request, const Brood__Deployment *deployment,
-                      const char *prefix)
+                      const Brood__ApplyResponse *applied)
 {
     size_t size;
     g_autofree char *shown = json_encode_text(&deployment->base, &size);
     if (deployment->state == DEPLOYMENT(SUCCEEDED)) {
-        response_format(request, MHD_HTTP_OK, "%s,\"result\":%s}", prefix, shown);
+        Brood__ApplyResponse response = *applied;
+        response.result = JSON_VALUE(shown, size);
+        response_message(request, MHD_HTTP_OK, &response.base);
         return;
     }
     struct fault fault;
@@ -97,12 +85,12 @@ static void apply_done(struct request *request, struct apply_result *result)
     if (result->left_over != NULL && result->left_over->len > 0)
         hide_foreign(request, result->left_over);
     request->shown_index = result->revision;
-    GString *text = answer_of(result);
+    message_autofree Brood__ApplyResponse *response = response_of(result);
     if (request_parameter(request, "wait") == NULL || result->deployment == 0)
-        response_string(request, MHD_HTTP_OK, g_string_append_c(text, '}'));
+        response_message(request, MHD_HTTP_OK, &response->base);
     else
         deployment_show(request, result->deployment, request->number, wait_done,
-                        g_string_free(text, FALSE));
+                        g_steal_pointer(&response));
 }
 
 /* Leaves ?timeout_ms in request->number. */

@@ -3,6 +3,7 @@
  * They bypass the log: the server sends one request to the agent of each node concerned. Each
  * child's epoch goes along, so that an agent that no longer runs it can say so. */
 
+#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/render.h"
@@ -129,23 +130,19 @@ static void fail(struct delivery *delivery, struct recipient *recipient, const c
                  enum fault_code code, const char *format, ...)
 {
     uint64_t now_ms = http_thread_now_ms(delivery->request->thread);
-    cJSON *reply = cJSON_CreateObject();
+    Brood__FailedReply reply = BROOD__FAILED_REPLY__INIT;
     va_list arguments;
 
     va_start(arguments, format);
     g_autofree char *detail = g_strdup_vprintf(format, arguments);
     va_end(arguments);
-    cJSON_AddStringToObject(reply, "name", recipient->child->name);
-    cJSON_AddStringToObject(reply, "status", status);
-    cJSON_AddStringToObject(reply, "code", fault_code_name(code));
-    cJSON_AddStringToObject(reply, "detail", detail);
-    cJSON_AddNumberToObject(reply, "ms", (double)(now_ms - delivery->started_ms));
-    char *text = cJSON_PrintUnformatted(reply);
+    reply.name = recipient->child->name;
+    reply.status = (char *)status;
+    reply.code = (char *)fault_code_name(code);
+    reply.detail = detail;
+    reply.ms = now_ms - delivery->started_ms;
     g_free((char *)recipient->reply.text);
-    recipient->reply.text = g_strdup(text);
-    recipient->reply.size = strlen(text);
-    cJSON_free(text);
-    cJSON_Delete(reply);
+    recipient->reply.text = json_encode_text(&reply.base, &recipient->reply.size);
 }
 
 /* With the read lock held. A child that cannot be reached gets its reply at once. */
@@ -292,38 +289,47 @@ static void make_batches(struct delivery *delivery)
     }
 }
 
+/* The body of the request to its agent, for g_free. */
+static char *encode_batch(const struct batch *batch, size_t *size)
+{
+    const struct delivery *delivery = batch->delivery;
+    message_autofree Brood__MessageBatch *message = message_new(&brood__message_batch__descriptor);
+    message->call = delivery->call;
+    message->timeout_ms = delivery->timeout_ms;
+    message->n_to = batch->members->len;
+    message->to = g_new(Brood__MessageBatch__Recipient *, message->n_to);
+    for (size_t i = 0; i < message->n_to; i++) {
+        const struct recipient *recipient = batch->members->pdata[i];
+        message->to[i] = message_new(&brood__message_batch__recipient__descriptor);
+        message->to[i]->name = g_strdup(recipient->child->name);
+        message->to[i]->epoch = recipient->child->epoch;
+    }
+    message->body = json_value_new(g_strdup(delivery->body));
+    return json_encode_text(&message->base, size);
+}
+
 static void start_batch(struct batch *batch)
 {
     struct delivery *delivery = batch->delivery;
     g_autofree char *url = g_strdup_printf(
         "%s://%s/v1/messages", client_scheme(delivery->request->thread->client), batch->agent);
-    GString *text = g_string_sized_new(delivery->body_size + 256);
+    size_t size = 0;
+    g_autofree char *body = encode_batch(batch, &size);
 
-    g_string_append_printf(text, "{\"call\":%s,\"timeout_ms\":%" G_GUINT64_FORMAT ",\"to\":[",
-                           delivery->call ? "true" : "false", delivery->timeout_ms);
-    for (guint i = 0; i < batch->members->len; i++) {
-        const struct child_record *child = ((struct recipient *)batch->members->pdata[i])->child;
-        g_string_append_printf(text, "%s{\"name\":\"%s\",\"epoch\":%" G_GUINT64_FORMAT "}",
-                               i == 0 ? "" : ",", child->name, child->epoch);
-    }
-    g_string_append(text, "],\"body\":");
-    g_string_append_len(text, delivery->body, (gssize)delivery->body_size);
-    g_string_append_c(text, '}');
     batch->call =
         client_send(delivery->request->thread->client,
                     &(struct client_request){
                         .method = "POST",
                         .url = url,
                         .pinned_key = batch->agent_key,
-                        .body = text->str,
-                        .body_size = text->len,
+                        .body = body,
+                        .body_size = size,
                         .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, delivery->timeout_ms),
                         .timeout_ms = delivery->timeout_ms + GRACE_MS,
                         .body_size_max = ANSWER_BYTES,
                         .data = batch,
                         .done = batch_done,
                     });
-    g_string_free(text, TRUE);
 }
 
 /* Calls `finished` once every recipient has a reply, which may be at once. */
@@ -367,13 +373,12 @@ static enum fault_code code_from_name(const char *name)
 static void answer_failure(struct delivery *delivery)
 {
     struct json_text reply = recipient_at(delivery, 0)->reply;
-    cJSON *tree = cJSON_ParseWithLength(reply.text, reply.size);
-    const char *code = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "code"));
-    const char *detail = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "detail"));
+    message_autofree Brood__FailedReply *failed = (Brood__FailedReply *)json_decode_tolerant(
+        &brood__failed_reply__descriptor, reply.text, reply.size, NULL);
 
-    response_problem(delivery->request, code_from_name(code), "", "'%s': %s",
-                     recipient_at(delivery, 0)->child->name, detail == NULL ? "it failed" : detail);
-    cJSON_Delete(tree);
+    response_problem(delivery->request, code_from_name(failed != NULL ? failed->code : NULL), "",
+                     "'%s': %s", recipient_at(delivery, 0)->child->name,
+                     failed != NULL ? failed->detail : "it failed");
 }
 
 static void one_finished(struct delivery *delivery)
@@ -384,8 +389,9 @@ static void one_finished(struct delivery *delivery)
     if (!delivery_succeeded(delivery, 0)) {
         answer_failure(delivery);
     } else if (!delivery->call) {
-        response_format(request, MHD_HTTP_ACCEPTED, "{\"name\":\"%s\"}",
-                        recipient_at(delivery, 0)->child->name);
+        Brood__SendResponse response = BROOD__SEND_RESPONSE__INIT;
+        response.name = recipient_at(delivery, 0)->child->name;
+        response_message(request, MHD_HTTP_ACCEPTED, &response.base);
     } else if (json_text_member(recipient_at(delivery, 0)->reply, "body", &body)) {
         response_json(request, MHD_HTTP_OK, g_strndup(body.text, body.size), body.size);
     } else {
@@ -427,36 +433,30 @@ void names_call(struct request *request)
 
 /* ------------------------------------------------------------------ to a group */
 
-static void append_replies(const struct delivery *delivery, bool failed_only, GString *text)
-{
-    bool first = true;
-
-    for (size_t i = 0; i < delivery->recipients->len; i++) {
-        struct json_text reply = recipient_at(delivery, i)->reply;
-
-        if (failed_only && delivery_succeeded(delivery, i)) continue;
-        if (!first) g_string_append_c(text, ',');
-        g_string_append_len(text, reply.text, (gssize)reply.size);
-        first = false;
-    }
-}
-
 static void group_finished(struct delivery *delivery)
 {
-    GString *text = g_string_new(NULL);
-    size_t count = 0;
+    size_t total = delivery->recipients->len, shown = 0;
+    g_autofree Brood__JsonValue *values = g_new(Brood__JsonValue, total);
+    g_autofree Brood__JsonValue **replies = g_new(Brood__JsonValue *, total);
 
-    if (delivery->call) {
-        g_string_append(text, "{\"replies\":[");
-        append_replies(delivery, false, text);
-    } else {
-        for (size_t i = 0; i < delivery->recipients->len; i++)
-            count += delivery_succeeded(delivery, i);
-        g_string_append_printf(text, "{\"count\":%zu,\"failed\":[", count);
-        append_replies(delivery, true, text);
+    for (size_t i = 0; i < total; i++) {
+        if (!delivery->call && delivery_succeeded(delivery, i)) continue;
+        struct json_text reply = recipient_at(delivery, i)->reply;
+        values[i] = *JSON_VALUE(reply.text, reply.size);
+        replies[shown++] = &values[i];
     }
-    g_string_append(text, "]}");
-    response_string(delivery->request, delivery->call ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, text);
+    if (delivery->call) {
+        Brood__Replies response = BROOD__REPLIES__INIT;
+        response.n_replies = shown;
+        response.replies = replies;
+        response_message(delivery->request, MHD_HTTP_OK, &response.base);
+    } else {
+        Brood__GroupSendResponse response = BROOD__GROUP_SEND_RESPONSE__INIT;
+        response.count = (uint32_t)(total - shown);
+        response.n_failed = shown;
+        response.failed = replies;
+        response_message(delivery->request, MHD_HTTP_ACCEPTED, &response.base);
+    }
 }
 
 struct scan {

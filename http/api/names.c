@@ -58,12 +58,13 @@ static void compare_fencing_token(struct request *request, struct operation *ope
     const char *name = request->arguments[0];
     const struct child_record *child = state_child(request_read_lock(request), name);
     bool found = child != NULL;
-    uint64_t token = found ? child_fencing_token(child) : 0;
-    bool current = token != 0 && token == request->number && child->node != NULL;
+    Brood__FenceCheckResponse response = BROOD__FENCE_CHECK_RESPONSE__INIT;
+    response.fence = found ? child_fencing_token(child) : 0;
+    response.current =
+        response.fence != 0 && response.fence == request->number && child->node != NULL;
     request_read_unlock(request);
     if (found) {
-        response_format(request, MHD_HTTP_OK, "{\"current\":%s,\"fence\":%" G_GUINT64_FORMAT "}",
-                        current ? "true" : "false", token);
+        response_message(request, MHD_HTTP_OK, &response.base);
     } else if (is_external(request)) {
         response_problem(request, FAULT_CONFLICT, "",
                          "brood does not run '%s', so that it has no fence", name);

@@ -5,7 +5,6 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/json/json.h"
 #include "model/spec/spec.h"
 
 #include <string.h>
@@ -14,15 +13,6 @@ static Brood__Rule admin_rule = {PROTOBUF_C_MESSAGE_INIT(&brood__rule__descripto
                                  .has_right = true, .right = BROOD__RULE__RIGHT__ADMIN,
                                  .scope = (char *)"all"};
 static Brood__Rule *admin_rules[] = {&admin_rule};
-
-/* With one more member, given as JSON text. */
-static void answer_token(struct request *request, unsigned status, const Brood__Token *token,
-                         const char *member)
-{
-    size_t size = 0;
-    g_autofree char *text = json_encode_text(&token->base, &size);
-    response_format(request, status, "%.*s,%s}", (int)size - 1, text, member);
-}
 
 /* ------------------------------------------------------------------ reads */
 
@@ -53,9 +43,7 @@ void tokens_list(struct request *request)
     request_read_unlock(request);
     for (guint i = 0; i < found->len && list_has_room(&list); i++) {
         const struct token_record *record = found->pdata[i];
-        size_t size = 0;
-        g_autofree char *text = json_encode_text(&record->token->base, &size);
-        list_add(&list, record->token->id, text, size);
+        list_add_message(&list, record->token->id, &record->token->base);
     }
     list_answer(&list);
 }
@@ -89,38 +77,43 @@ void tokens_self(struct request *request)
     MESSAGE_SET(&token, kind, caller->kind);
     token.rules = admin_rules;
     token.n_rules = caller->kind == BROOD__TOKEN__KIND__ANONYMOUS; /* so this server is open */
-    answer_token(request, MHD_HTTP_OK, caller->record != NULL ? caller->record->token : &token,
-                 request->thread->server->options.tokens ? "\"enforced\":true"
-                                                         : "\"enforced\":false");
+    const Brood__Token *shown = caller->record != NULL ? caller->record->token : &token;
+    Brood__OwnToken response = BROOD__OWN_TOKEN__INIT;
+    message_borrow_fields(&response.base, &shown->base);
+    response.enforced = request->thread->server->options.tokens;
+    response_message(request, MHD_HTTP_OK, &response.base);
 }
 
 void routes_list(struct request *request)
 {
-    GString *text = g_string_new("{\"items\":[");
+    struct list list;
+    list_init(&list, request);
     for (size_t i = 0; i < route_count; i++) {
-        const struct route *route = &routes[i];
-        g_string_append_printf(text,
-                               "%s{\"method\":\"%s\",\"path\":\"%s\","
-                               "\"right\":\"%s\",\"scope\":\"%s\",\"servers\":%s}",
-                               i > 0 ? "," : "", http_method_name(route->method), route->pattern,
-                               route_right_name(route->right), route_scope_name(route->scope),
-                               route->servers_too ? "true" : "false");
+        Brood__Route route = BROOD__ROUTE__INIT;
+        route.method = (char *)http_method_name(routes[i].method);
+        route.path = (char *)routes[i].pattern;
+        route.right = (char *)route_right_name(routes[i].right);
+        route.scope = (char *)route_scope_name(routes[i].scope);
+        route.servers = routes[i].servers_too;
+        list_add_message(&list, NULL, &route.base);
     }
-    g_string_append(text, "],\"next_cursor\":null}");
-    response_string(request, MHD_HTTP_OK, text);
+    list_answer(&list);
 }
 
 /* ------------------------------------------------------------------ making */
 
 static void created(struct request *request, struct apply_result *result)
 {
-    const char *secret = request->data;
-    g_autofree char *member =
-        secret != NULL ? g_strdup_printf("\"secret\":\"%s\"", secret) : g_strdup("\"secret\":null");
-    if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else if (result->token != NULL)
-        answer_token(request, MHD_HTTP_CREATED, result->token->token, member);
-    else response_problem(request, FAULT_NOT_FOUND, "", "the token was made, and has been revoked");
+    if (request->dry_run) {
+        response_empty(request, MHD_HTTP_NO_CONTENT);
+    } else if (result->token == NULL) {
+        response_problem(request, FAULT_NOT_FOUND, "", "the token was made, and has been revoked");
+    } else {
+        Brood__CreatedToken response = BROOD__CREATED_TOKEN__INIT;
+        message_borrow_fields(&response.base, &result->token->token->base);
+        response.secret = request->data;
+        response_message(request, MHD_HTTP_CREATED, &response.base);
+    }
 }
 
 /* Who bootstraps has no credentials, and must not be able to fill the log. A repeated request of
