@@ -1,6 +1,5 @@
 #include "http/forward.h"
 
-#include "base/decimal.h"
 #include "http/auth/sender.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
@@ -165,9 +164,7 @@ static bool another_leads(struct request *request)
 
 static void add_number(GPtrArray *headers, const char *name, uint64_t number)
 {
-    char digits[DECIMAL_SIZE];
-    decimal_put(digits, number);
-    g_ptr_array_add(headers, g_strconcat(name, ": ", digits, NULL));
+    g_ptr_array_add(headers, g_strdup_printf("%s: %" G_GUINT64_FORMAT, name, number));
 }
 
 /* "Name: value", and NULL at the end. */

@@ -322,7 +322,6 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
 {
     thread->server = server;
     thread->plane = server->plane;
-    thread->index_number = thread->contact_number = UINT64_MAX;
     g_snprintf(thread->request_prefix, sizeof thread->request_prefix, "%" G_GINT64_MODIFIER "x-%u-",
                server->opened_ms, number);
     thread->request_prefix_size = strlen(thread->request_prefix);

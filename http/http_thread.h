@@ -49,10 +49,7 @@ struct http_thread {
     uint64_t status_at_ms; /* when it was asked, in the loop's time */
     bool status_known;
 
-    /* Texts that most answers share. */
-    uint64_t index_number;
-    char index_text[24], contact_text[24];
-    uint64_t contact_number;
+    /* For X-Request-Id. */
     uint64_t request_count;
     char request_prefix[32];
     size_t request_prefix_size;

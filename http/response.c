@@ -1,51 +1,41 @@
 #include "http/response.h"
 
-#include "base/decimal.h"
 #include "http/http_thread.h"
 #include "model/json/json.h"
 #include "model/json/json_text.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 /* ------------------------------------------------------------------ headers */
 
-#define ETAG_SIZE (DECIMAL_SIZE + 2)
+#define NUMBER_SIZE 21 /* the digits of a uint64_t, and a zero byte */
+#define ETAG_SIZE (NUMBER_SIZE + 2)
 
 static void format_etag(char text[ETAG_SIZE], uint64_t index)
 {
-    text[0] = '"';
-    strcpy(decimal_put(text + 1, index), "\"");
+    snprintf(text, ETAG_SIZE, "\"%" PRIu64 "\"", index);
 }
 
-/* These texts change far less often than they are sent. */
-static void refresh_texts(struct http_thread *thread, uint64_t index)
+static void add_number(struct MHD_Response *response, const char *name, uint64_t number)
 {
-    const struct server_status *status = http_thread_status(thread);
-
-    if (thread->index_number != index) {
-        thread->index_number = index;
-        decimal_put(thread->index_text, index);
-    }
-    if (thread->contact_number != status->last_contact_ms || thread->contact_text[0] == '\0') {
-        thread->contact_number = status->last_contact_ms;
-        decimal_put(thread->contact_text, MIN(status->last_contact_ms, (uint64_t)INT64_MAX));
-    }
+    char text[NUMBER_SIZE];
+    snprintf(text, sizeof text, "%" PRIu64, number);
+    MHD_add_response_header(response, name, text);
 }
 
 void response_add_headers(struct request *request, struct MHD_Response *response)
 {
-    struct http_thread *thread = request->thread;
-
     if (request->shown_index == 0) request->shown_index = request_revision(request);
-    refresh_texts(thread, request->shown_index);
-    MHD_add_response_header(response, "X-Brood-Index", thread->index_text);
+    const struct server_status *status = http_thread_status(request->thread);
+    add_number(response, "X-Brood-Index", request->shown_index);
     /* libmicrohttpd refuses an empty value; a space is read as one. */
     MHD_add_response_header(response, "X-Brood-Leader",
-                            thread->status.leader_http[0] == '\0' ? " "
-                                                                  : thread->status.leader_http);
-    MHD_add_response_header(response, "X-Brood-Last-Contact-Ms",
-                            request->confirmed ? "0" : thread->contact_text);
+                            status->leader_http[0] == '\0' ? " " : status->leader_http);
+    add_number(response, "X-Brood-Last-Contact-Ms",
+               request->confirmed ? 0 : MIN(status->last_contact_ms, (uint64_t)INT64_MAX));
     MHD_add_response_header(response, "X-Request-Id", request->id);
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     if (request->etag != 0) {
