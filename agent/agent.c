@@ -3,6 +3,7 @@
 #include "agent/stop_signal.h"
 #include "base/clock.h"
 #include "base/descriptor_table.h"
+#include "base/error.h"
 #include "base/heap_trim.h"
 #include "base/log.h"
 #include "base/message.h"
@@ -305,8 +306,7 @@ static void on_stop_signal(bool from_warden, void *data)
 static bool check_warden(GError **error)
 {
     if (!warden_is_gone(WARDEN_SOCKET_FD)) return true;
-    g_set_error(error, G_IO_CHANNEL_ERROR, G_IO_CHANNEL_ERROR_PIPE, "the warden is gone");
-    return false;
+    return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
 }
 
 static bool write_pid(struct agent *agent, GError **error)
@@ -390,12 +390,11 @@ static void open_checks(struct agent *agent)
 static bool open_link(struct agent *agent, GError **error)
 {
     struct stat status;
-    if (fstat(WARDEN_SOCKET_FD, &status) != 0 || !S_ISSOCK(status.st_mode)) {
-        g_set_error(error, G_IO_CHANNEL_ERROR, G_IO_CHANNEL_ERROR_INVAL,
-                    "descriptor %d is not a warden's socket: an agent is started by brood-warden",
-                    WARDEN_SOCKET_FD);
-        return false;
-    }
+    if (fstat(WARDEN_SOCKET_FD, &status) != 0 || !S_ISSOCK(status.st_mode))
+        return error_set(
+            error, ERROR_INVALID,
+            "descriptor %d is not a warden's socket: an agent is started by brood-warden",
+            WARDEN_SOCKET_FD);
     fcntl(WARDEN_SOCKET_FD, F_SETFD, FD_CLOEXEC);
     fcntl(WARDEN_LEASE_FD, F_SETFD, FD_CLOEXEC);
     struct warden_link_hooks hooks = agent_warden_hooks;

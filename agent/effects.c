@@ -4,6 +4,7 @@
 #include "agent/decide/assignment_events.h"
 #include "agent/start/runner_order.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/trace.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
@@ -283,10 +284,9 @@ static void on_artifacts(const GError *error, void *data)
     if (error == NULL) {
         find_user(agent, awaited);
     } else {
-        struct start_failure failure =
-            start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT,
-                             g_error_matches(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN),
-                             "its artifacts cannot be fetched: %s", error->message);
+        struct start_failure failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT, error_is(error, ERROR_AGAIN),
+            "its artifacts cannot be fetched: %s", error->message);
         agent_fail_start(agent, &awaited->effect, &failure);
         g_hash_table_remove(agent->awaited, awaited->name);
     }

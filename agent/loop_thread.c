@@ -1,4 +1,5 @@
 #include "agent/loop_thread.h"
+#include "base/error.h"
 #include <signal.h>
 
 struct loop_thread {
@@ -35,9 +36,7 @@ bool loop_thread_run(struct loop_thread *thread, GError **error)
     int status = uv_thread_create(&thread->thread, run, thread);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     thread->runs = status == 0;
-    if (status != 0)
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN, "start a thread: %s",
-                    uv_strerror(status));
+    if (status != 0) error_set(error, ERROR_AGAIN, "start a thread: %s", uv_strerror(status));
     return thread->runs;
 }
 

@@ -1,4 +1,5 @@
 #include "agent/warden_link.h"
+#include "base/error.h"
 #include "model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -28,8 +29,6 @@ struct warden_link {
     bool lost, closing;
     uint8_t buffer[4096] __attribute__((aligned(8))); /* no message of the warden is larger */
 };
-
-G_DEFINE_QUARK(brood_warden_link, warden_link_error)
 
 static void on_poll(uv_poll_t *poll, int status, int events);
 
@@ -232,10 +231,8 @@ static void send_waiting(struct warden_link *link)
 static bool send_message(struct warden_link *link, const void *message, size_t size, bool urgent,
                          GError **error)
 {
-    if (link->lost || link->closing) {
-        g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_LOST, "the warden is gone");
-        return false;
-    }
+    if (link->lost || link->closing)
+        return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
     /* A thousand starts come in one turn of the loop. The warden need not wait for its end. */
     if (!urgent) send_waiting(link);
     if (urgent || (link->waiting == NULL && has_room(link))) {
@@ -243,8 +240,7 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
         case SENT: return true;
         case SENT_NOT_YET: break;
         case SENT_NEVER:
-            g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_LOST, "tell the warden: %s",
-                        g_strerror(errno));
+            error_set(error, ERROR_DISCONNECTED, "tell the warden: %s", g_strerror(errno));
             return false;
         }
     }
@@ -310,12 +306,11 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     if (is_runner)
         g_byte_array_append(bytes, (const guint8 *)&order->cleanup_ms, sizeof order->cleanup_ms);
     if (bytes->len > WARDEN_MESSAGE_SIZE_MAX || message.argument_count > LIMIT_EXEC_STRINGS ||
-        message.variable_count > LIMIT_EXEC_STRINGS) {
-        g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_TOO_LARGE,
-                    "command and environment are too large: %u bytes, %u arguments, %u variables",
-                    bytes->len, message.argument_count, message.variable_count);
-        return false;
-    }
+        message.variable_count > LIMIT_EXEC_STRINGS)
+        return error_set(
+            error, ERROR_TOO_LARGE,
+            "command and environment are too large: %u bytes, %u arguments, %u variables",
+            bytes->len, message.argument_count, message.variable_count);
     message.header = warden_header(is_runner ? WARDEN_START_RUNNER : WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return send_message(link, bytes->data, bytes->len, false, error);
@@ -418,8 +413,7 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     int type = 0;
     socklen_t size = sizeof type;
     if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) != 0 || type != SOCK_SEQPACKET) {
-        g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_OPEN,
-                    "descriptor %d is not the socket of a warden", fd);
+        error_set(error, ERROR_FAILED, "descriptor %d is not the socket of a warden", fd);
         if (fd >= 0) close(fd);
         return NULL;
     }
@@ -430,8 +424,7 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     link->hooks = *hooks;
     int status = uv_poll_init(loop, &link->poll, fd);
     if (status != 0) {
-        g_set_error(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_OPEN,
-                    "watch the socket of the warden: %s", uv_strerror(status));
+        error_set(error, ERROR_FAILED, "watch the socket of the warden: %s", uv_strerror(status));
         close(fd);
         g_free(link);
         return NULL;

@@ -29,13 +29,8 @@ struct warden_link_hooks {
     void (*lost)(void *data); /* the warden has died; nothing can be sent any more */
 };
 
-#define WARDEN_LINK_ERROR (warden_link_error_quark())
-GQuark warden_link_error_quark(void);
-enum warden_link_error {
-    WARDEN_LINK_ERROR_OPEN,
-    WARDEN_LINK_ERROR_TOO_LARGE, /* or too many arguments, variables or groups, or a bad name */
-    WARDEN_LINK_ERROR_LOST,
-};
+/* Errors: ERROR_DISCONNECTED if the warden has died; ERROR_TOO_LARGE for a message that is too
+ * large, has too many arguments, variables or groups, or has a bad name. */
 
 struct warden_link;
 /* Takes `fd` over, also when it fails. */

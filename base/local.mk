@@ -8,6 +8,7 @@ base_libbase_a_SOURCES = \
 	base/decimal.h \
 	base/delta.c base/delta.h \
 	base/disk_room.h \
+	base/error.c base/error.h \
 	base/fail_errno.c base/fail_errno.h \
 	base/folder.c base/folder.h \
 	base/hash.h \

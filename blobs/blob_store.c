@@ -1,5 +1,6 @@
 #include "blobs/blob_store.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
 #include "client/download.h"
@@ -286,8 +287,8 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
         file = keep_claimed(store, part, copy->sum, (uint64_t)status.st_size, &error);
     if (file == NULL) {
         unlink(part);
-        fault_set(fault, error->code == G_FILE_ERROR_INVAL ? FAULT_NOT_FOUND : FAULT_UNAVAILABLE,
-                  "", "server %" G_GUINT64_FORMAT " cannot get the blob %.12s from another: %s",
+        fault_set(fault, error_is(error, ERROR_INVALID) ? FAULT_NOT_FOUND : FAULT_UNAVAILABLE, "",
+                  "server %" G_GUINT64_FORMAT " cannot get the blob %.12s from another: %s",
                   store->options.server_id, copy->sum, error->message);
     }
     blob_store_release(store, copy->size);
@@ -317,8 +318,7 @@ static void scrub(struct blob_store *store, const char *sum, struct file *file)
     g_autoptr(GError) error = NULL;
     struct summed_file *found = summed_file_open(path, O_RDONLY, &error);
     bool good = found != NULL && strcmp(summed_file_sum(found), sum) == 0;
-    bool untried =
-        found == NULL && (error->code == G_FILE_ERROR_MFILE || error->code == G_FILE_ERROR_NFILE);
+    bool untried = found == NULL && error_is(error, ERROR_NO_DESCRIPTORS);
     file->scrub_ms = clock_boot_ms() + (good ? SCRUB_MS : SCRUB_AGAIN_MS);
     if (good) {
         note_file(store, sum, summed_file_size(found));

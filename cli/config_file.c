@@ -1,7 +1,6 @@
 #include "cli/config_file.h"
+#include "base/error.h"
 #include <string.h>
-
-#define CONFIG_FILE_ERROR g_quark_from_static_string("brood-config-file")
 
 char *config_file;
 bool option_insecure;
@@ -10,9 +9,7 @@ bool option_switch_parse(const char *name, const char *value, bool *on, GError *
 {
     *on = value == NULL || strcmp(value, "true") == 0;
     if (*on || strcmp(value, "false") == 0) return true;
-    g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE, "%s is true or false, not '%s'",
-                name, value);
-    return false;
+    return error_set(error, ERROR_INVALID, "%s is true or false, not '%s'", name, value);
 }
 
 gboolean option_insecure_parse(const char *name, const char *value, void *data, GError **error)
@@ -31,15 +28,15 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
         char *equals = strchr(line, '=');
         if (line[0] == '\0' || line[0] == '#') continue;
         if (equals == NULL || equals == line) {
-            g_set_error(error, CONFIG_FILE_ERROR, 0,
-                        "line %u of the file is not of the form 'name = value': %s", i + 1, line);
+            error_set(error, ERROR_INVALID,
+                      "line %u of the file is not of the form 'name = value': %s", i + 1, line);
             return NULL;
         }
         *equals = '\0';
         if (strcmp(g_strchomp(line), "config") == 0) {
-            g_set_error(error, CONFIG_FILE_ERROR, 0,
-                        "line %u of the file names another file: --config is for the command line",
-                        i + 1);
+            error_set(error, ERROR_INVALID,
+                      "line %u of the file names another file: --config is for the command line",
+                      i + 1);
             return NULL;
         }
         g_ptr_array_add(flags, g_strdup_printf("--%s=%s", line, g_strchug(equals + 1)));

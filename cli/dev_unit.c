@@ -1,4 +1,5 @@
 #include "cli/dev_unit.h"
+#include "base/error.h"
 #include "base/random.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -145,8 +146,8 @@ pid_t dev_process_start(char *const *arguments, const char *log, GError **error)
         if (pid == 0) become(arguments, input, output, parent);
     }
     if (pid < 0) {
-        g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(errno),
-                    "start %s with its output in %s: %s", arguments[1], log, g_strerror(errno));
+        error_set(error, error_code_from_errno(errno), "start %s with its output in %s: %s",
+                  arguments[1], log, g_strerror(errno));
     }
     if (input >= 0) close(input);
     if (output >= 0) close(output);

@@ -1,4 +1,5 @@
 #include "cli/libexec.h"
+#include "base/error.h"
 
 char *libexec_find(const char *name, GError **error)
 {
@@ -11,7 +12,7 @@ char *libexec_find(const char *name, GError **error)
         g_autofree char *path = g_build_filename(place, name, NULL);
         if (g_file_test(path, G_FILE_TEST_IS_REGULAR)) return g_steal_pointer(&path);
     }
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "%s is neither in %s nor in %s", name,
-                directory, BROOD_LIBEXECDIR);
+    error_set(error, ERROR_NOT_FOUND, "%s is neither in %s nor in %s", name, directory,
+              BROOD_LIBEXECDIR);
     return NULL;
 }

@@ -1,4 +1,5 @@
 #include "cli/secret_input.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/small_file.h"
 #include "cli/command.h"
@@ -15,7 +16,7 @@ static char *checked_copy(const char *text, size_t size, const char *source, GEr
                       : !g_utf8_validate(text, (gssize)size, NULL) ? "is not UTF-8: use base64"
                                                                    : NULL;
     if (why == NULL) return g_strndup(text, size);
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "%s %s", source, why);
+    error_set(error, ERROR_INVALID, "%s %s", source, why);
     return NULL;
 }
 

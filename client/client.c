@@ -1,4 +1,5 @@
 #include "client/client.h"
+#include "base/error.h"
 #include "base/origin.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
@@ -414,8 +415,7 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     initialise_once();
     CURLM *multi = curl_multi_init();
     if (multi == NULL) {
-        g_set_error_literal(error, G_FILE_ERROR, G_FILE_ERROR_MFILE,
-                            "start the HTTP client: no memory or descriptors");
+        error_set(error, ERROR_NO_DESCRIPTORS, "start the HTTP client: no memory or descriptors");
         return NULL;
     }
     /* libcurl makes a pair of sockets for itself that an exec would leave open. */

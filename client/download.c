@@ -1,6 +1,7 @@
 #include "client/download.h"
 #include "base/clock.h"
 #include "base/disk_room.h"
+#include "base/error.h"
 #include "base/origin.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"
@@ -31,11 +32,11 @@ static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
     struct transfer *transfer = data;
     uint64_t size = summed_file_size(transfer->file) + one * count;
     if (size > transfer->download->size_max) {
-        g_set_error(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
-                    "it has more than %" G_GUINT64_FORMAT " bytes", transfer->download->size_max);
+        error_set(&transfer->error, ERROR_INVALID, "it has more than %" G_GUINT64_FORMAT " bytes",
+                  transfer->download->size_max);
     } else if (!disk_has_room(summed_file_descriptor(transfer->file),
                               one * count + transfer->download->reserve_bytes)) {
-        g_set_error_literal(&transfer->error, G_FILE_ERROR, G_FILE_ERROR_NOSPC, g_strerror(ENOSPC));
+        error_set(&transfer->error, ERROR_NO_SPACE, "%s", g_strerror(ENOSPC));
     } else if (summed_file_append(transfer->file, bytes, one * count, &transfer->error)) {
         transfer->progressed |= size > transfer->furthest;
         transfer->furthest = MAX(transfer->furthest, size);
@@ -119,30 +120,29 @@ static GError *try_source(struct transfer *transfer, const char *url)
         g_autofree char *found = g_strdup(summed_file_sum(transfer->file));
         if (!summed_file_reset(transfer->file, &error)) return error;
         if (resumes) return try_source(transfer, url); /* it cannot, or the beginning was bad */
-        return g_error_new(G_FILE_ERROR, G_FILE_ERROR_INVAL, "its sha256 is %s, not %s", found,
+        return g_error_new(BROOD_ERROR, ERROR_INVALID, "its sha256 is %s, not %s", found,
                            transfer->download->sum);
     }
     if (code != CURLE_HTTP_RETURNED_ERROR) {
-        return g_error_new_literal(G_FILE_ERROR, G_FILE_ERROR_AGAIN,
+        return g_error_new_literal(BROOD_ERROR, ERROR_AGAIN,
                                    is_over(transfer) ? "it took too long"
                                                      : curl_easy_strerror(code));
     }
     transfer->progressed |= status == 429 && transfer->download->cluster != NULL;
     bool transient = status >= 500 || status == 408 || status == 429;
-    return g_error_new(G_FILE_ERROR, transient ? G_FILE_ERROR_AGAIN : G_FILE_ERROR_INVAL,
-                       "HTTP status %ld", status);
+    return g_error_new(BROOD_ERROR, transient ? ERROR_AGAIN : ERROR_INVALID, "HTTP status %ld",
+                       status);
 }
 
 /* Returns NULL, or else an error that may pass if any source had such a one. */
 static GError *try_sources(struct transfer *transfer)
 {
-    g_autoptr(GError) kept = g_error_new_literal(G_FILE_ERROR, G_FILE_ERROR_INVAL, "nobody has it");
+    g_autoptr(GError) kept = g_error_new_literal(BROOD_ERROR, ERROR_INVALID, "nobody has it");
     for (char *const *url = transfer->download->urls; *url != NULL; url++) {
         g_autoptr(GError) error = try_source(transfer, *url);
-        if (error == NULL ||
-            (error->code != G_FILE_ERROR_AGAIN && error->code != G_FILE_ERROR_INVAL))
+        if (error == NULL || (!error_is(error, ERROR_AGAIN) && !error_is(error, ERROR_INVALID)))
             return g_steal_pointer(&error);
-        if (kept->code == G_FILE_ERROR_AGAIN) continue;
+        if (error_is(kept, ERROR_AGAIN)) continue;
         g_error_free(kept);
         kept = g_steal_pointer(&error);
     }
@@ -156,7 +156,7 @@ static bool fetch_rest(struct transfer *transfer, GError **error)
         g_autoptr(GError) failure = try_sources(transfer);
         if (failure == NULL) return true;
         stalled_rounds = transfer->progressed ? 0 : stalled_rounds + 1;
-        if (failure->code != G_FILE_ERROR_AGAIN || stalled_rounds == ROUNDS_WITHOUT_PROGRESS ||
+        if (!error_is(failure, ERROR_AGAIN) || stalled_rounds == ROUNDS_WITHOUT_PROGRESS ||
             is_over(transfer)) {
             g_propagate_error(error, g_steal_pointer(&failure));
             return false;

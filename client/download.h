@@ -30,9 +30,9 @@ struct download {
 };
 
 /* True when `path` has the sum, and is synced.
- * errors  G_FILE_ERROR_AGAIN  the network or a server failed; `path` has what came so far
- *         G_FILE_ERROR_INVAL  every source refuses, or has another file
- *         others              of the disk */
+ * errors  ERROR_AGAIN    the network or a server failed; `path` has what came so far
+ *         ERROR_INVALID  every source refuses, or has another file
+ *         others         of the disk */
 bool download_run(const struct download *download, GError **error);
 
 #endif

@@ -1,5 +1,6 @@
 #include "controlplane/backup_files.h"
 #include "base/compare.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
 #include "controlplane/decide/disk_reserve.h"
@@ -60,10 +61,9 @@ static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
     uint64_t reserve = disk_reserve_bytes(disk_reserve, (uint64_t)disk.f_blocks * disk.f_frsize, 0);
     uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     if (free_bytes >= reserve) return true;
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOSPC,
-                "the disk of '%s' has %.1f MiB left, and %.1f MiB are kept free", folder,
-                (double)free_bytes / 1048576.0, (double)reserve / 1048576.0);
-    return false;
+    return error_set(error, ERROR_NO_SPACE,
+                     "the disk of '%s' has %.1f MiB left, and %.1f MiB are kept free", folder,
+                     (double)free_bytes / 1048576.0, (double)reserve / 1048576.0);
 }
 
 bool copy_folder_add(const char *folder, uint64_t at_ms, struct snapshot_file *copy,
@@ -80,7 +80,7 @@ bool copy_folder_add(const char *folder, uint64_t at_ms, struct snapshot_file *c
         good = check_room(folder, disk_reserve, error) &&
                new_file_write(file, piece->data, piece->len, error);
         if (good && g_atomic_int_get(ends)) {
-            g_set_error_literal(error, G_FILE_ERROR, G_FILE_ERROR_INTR, "the server ends");
+            error_set(error, ERROR_FAILED, "the server ends");
             good = false;
         }
     }

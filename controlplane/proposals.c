@@ -1,13 +1,13 @@
 #include "controlplane/proposals.h"
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 #include "model/limits.h"
 #include <pthread.h>
 #include <sys/random.h>
 
-#define PROPOSALS_ERROR g_quark_from_static_string("brood-proposals")
 /* Unless one entry is larger. A batch is one message, and is applied in one turn: heartbeats wait
  * behind both. */
 #define BATCH_MAX 512 /* entries; and children that they name, unless the queue is behind */
@@ -435,13 +435,12 @@ struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
 {
     g_autofree struct proposals *proposals = g_new0(struct proposals, 1);
     if (getrandom(&proposals->proposer, sizeof(uint64_t), 0) != sizeof(uint64_t)) {
-        g_set_error_literal(error, PROPOSALS_ERROR, 0, "cannot read random bytes");
+        error_set(error, ERROR_FAILED, "cannot read random bytes");
         return NULL;
     }
     int status = uv_async_init(loop, &proposals->wake, on_wake);
     if (status != 0) {
-        g_set_error(error, PROPOSALS_ERROR, status, "open the queue of proposals: %s",
-                    uv_strerror(status));
+        error_set(error, ERROR_FAILED, "open the queue of proposals: %s", uv_strerror(status));
         return NULL;
     }
     uv_timer_init(loop, &proposals->gap);

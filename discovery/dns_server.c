@@ -1,5 +1,6 @@
 #include "discovery/dns_server.h"
 #include "base/address.h"
+#include "base/error.h"
 #include "discovery/decide/dns_answer.h"
 #include "model/limits.h"
 
@@ -278,7 +279,7 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     server->view = view_open(&servers);
     const char *why = start_listening(server, listen);
     if (why == NULL) return server;
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "listen on '%s': %s", listen, why);
+    error_set(error, ERROR_FAILED, "listen on '%s': %s", listen, why);
     dns_server_close(server);
     return NULL;
 }

@@ -1,5 +1,6 @@
 #include "http/http_thread.h"
 
+#include "base/error.h"
 #include "http/forward.h"
 #include "model/limits.h"
 
@@ -287,9 +288,7 @@ static bool start_thread(struct http_thread *thread, GError **error)
     int code = uv_async_init(&thread->loop, &thread->async, on_async);
     if (code == 0) code = uv_thread_create(&thread->thread, thread_main, thread);
     if (code == 0) return true;
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start an HTTP thread: %s",
-                uv_strerror(code));
-    return false;
+    return error_set(error, ERROR_FAILED, "start an HTTP thread: %s", uv_strerror(code));
 }
 
 static void client_closed(void *data)
@@ -328,7 +327,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
     g_mutex_init(&thread->mutex);
     thread->waiters = waiters_new();
     if (uv_loop_init(&thread->loop) != 0) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start an HTTP thread's loop");
+        error_set(error, ERROR_FAILED, "start an HTTP thread's loop");
         close(listen_fd);
         goto free_waiters;
     }

@@ -1,4 +1,5 @@
 #include "raft_fsm/fsm.h"
+#include "base/error.h"
 #include "base/hash.h"
 #include "base/little_endian.h"
 #include "base/message.h"
@@ -440,7 +441,7 @@ static int on_restore(struct raft_fsm *raft, struct raft_buffer *buffer)
     struct state *state = snapshot_restore(buffer->base, buffer->len, &error);
     if (state == NULL) {
         g_critical("%s", error->message);
-        return error->code == SNAPSHOT_TOO_NEW ? FSM_TOO_NEW : RAFT_MALFORMED;
+        return error_is(error, ERROR_TOO_NEW) ? FSM_TOO_NEW : RAFT_MALFORMED;
     }
     fsm_lock(fsm);
     struct state *old = fsm->state;

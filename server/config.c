@@ -1,30 +1,26 @@
 #include "server/config.h"
 #include "base/address.h"
+#include "base/error.h"
 #include "model/limits.h"
 #include <string.h>
 
-#define CONFIG_ERROR g_quark_from_static_string("brood-config")
-
 static bool refuse(GError **error, const char *flag, const char *why)
 {
-    g_set_error(error, CONFIG_ERROR, 0, "--%s %s", flag, why);
-    return false;
+    return error_set(error, ERROR_INVALID, "--%s %s", flag, why);
 }
 
 static bool check_range(const char *flag, gint64 value, gint64 least, gint64 most, GError **error)
 {
     if (value >= least && value <= most) return true;
-    g_set_error(error, CONFIG_ERROR, 0,
-                "--%s is %" G_GINT64_FORMAT ", and must lie between %" G_GINT64_FORMAT
-                " and %" G_GINT64_FORMAT,
-                flag, value, least, most);
-    return false;
+    return error_set(error, ERROR_INVALID,
+                     "--%s is %" G_GINT64_FORMAT ", and must lie between %" G_GINT64_FORMAT
+                     " and %" G_GINT64_FORMAT,
+                     flag, value, least, most);
 }
 
 static bool refuse_address(GError **error, const char *flag, const char *address, const char *why)
 {
-    g_set_error(error, CONFIG_ERROR, 0, "--%s '%s' %s", flag, address, why);
-    return false;
+    return error_set(error, ERROR_INVALID, "--%s '%s' %s", flag, address, why);
 }
 
 static bool check_tls(const struct config *config, GError **error)
@@ -34,8 +30,7 @@ static bool check_tls(const struct config *config, GError **error)
     for (size_t i = 0; i < G_N_ELEMENTS(given); i++) {
         for (size_t j = 0; j < G_N_ELEMENTS(given); j++) {
             if (given[i] != NULL || given[j] == NULL) continue;
-            g_set_error(error, CONFIG_ERROR, 0, "--%s is needed with --%s", flags[i], flags[j]);
-            return false;
+            return error_set(error, ERROR_INVALID, "--%s is needed with --%s", flags[i], flags[j]);
         }
     }
     return true;
@@ -153,13 +148,11 @@ static bool check_join(struct config *config, GError **error)
     }
     if (config->bootstrap_expect > 1 && count == 0)
         return refuse(error, "join", "is needed with a --bootstrap-expect of more than 1");
-    if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1) {
-        g_set_error(error, CONFIG_ERROR, 0,
-                    "--join names %d servers, and --bootstrap-expect is %d: all first servers "
-                    "are to be named, and no others",
-                    count, config->bootstrap_expect);
-        return false;
-    }
+    if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1)
+        return error_set(error, ERROR_INVALID,
+                         "--join names %d servers, and --bootstrap-expect is %d: all first servers "
+                         "are to be named, and no others",
+                         count, config->bootstrap_expect);
     return true;
 }
 

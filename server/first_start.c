@@ -1,5 +1,6 @@
 #include "server/first_start.h"
 
+#include "base/error.h"
 #include "base/message.h"
 #include "base/random.h"
 #include "controlplane/decide/bootstrap.h"
@@ -62,8 +63,8 @@ static void on_added(const struct call_response *response, void *data)
         g_message("the cluster takes this server in");
         cluster_client_stop(&start->client);
     } else if (cluster_client_is_rejection(response)) {
-        g_set_error(&start->error, FIRST_START_ERROR, 0,
-                    "the cluster does not take this server in: %s", response->error);
+        error_set(&start->error, ERROR_FAILED, "the cluster does not take this server in: %s",
+                  response->error);
         cluster_client_stop(&start->client);
     } else if (log_is_due(start)) {
         g_message("waiting until the cluster takes this server in: %s", response->error);
@@ -82,9 +83,7 @@ static bool decide(struct first_start *start)
         case BOOTSTRAP_WAIT: log_waiting(start); return true;
         case BOOTSTRAP_START: return false;
         case BOOTSTRAP_JOIN: start->joining = true; return prepare_to_join(start);
-        case BOOTSTRAP_REFUSE:
-            g_set_error_literal(&start->error, FIRST_START_ERROR, 0, reason);
-            return false;
+        case BOOTSTRAP_REFUSE: error_set(&start->error, ERROR_FAILED, "%s", reason); return false;
         case BOOTSTRAP_PREPARE:
         case BOOTSTRAP_AGREE:
             if (!server_identity_store(identity, &start->error)) return false;

@@ -1,4 +1,5 @@
 #include "server/identity_file.h"
+#include "base/error.h"
 #include "base/message.h"
 #include "base/new_file.h"
 #include "controlplane/decide/bootstrap.h"
@@ -13,15 +14,14 @@ bool json_file_read(const char *folder, const char *name, const ProtobufCMessage
     gsize size;
     *message = NULL;
     if (!g_file_get_contents(path, &text, &size, &problem)) {
-        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
+        if (error_is(problem, ERROR_NOT_FOUND)) return true;
         g_propagate_error(error, g_steal_pointer(&problem));
         return false;
     }
     struct fault fault;
     *message = json_decode_tolerant(type, text, size, &fault);
     if (*message != NULL) return true;
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' is damaged: %s", path, fault.detail);
-    return false;
+    return error_set(error, ERROR_INVALID, "'%s' is damaged: %s", path, fault.detail);
 }
 
 bool json_file_write(const char *folder, const char *name, const ProtobufCMessage *message,
@@ -116,8 +116,8 @@ struct server_identity *server_identity_open(const struct server_identity_option
         return NULL;
     g_autofree char *contradiction = kept != NULL ? find_contradiction(kept, options) : NULL;
     if (contradiction != NULL) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s/" IDENTITY_FILE "' %s",
-                    options->data_dir, contradiction);
+        error_set(error, ERROR_INVALID, "'%s/" IDENTITY_FILE "' %s", options->data_dir,
+                  contradiction);
         message_free(kept);
         return NULL;
     }
@@ -221,8 +221,7 @@ static Brood__ServerSelf *read_self(const char *data_dir, GError **error)
     void *self;
     if (json_file_read(data_dir, IDENTITY_FILE, &brood__server_self__descriptor, &self, error) &&
         self == NULL)
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "'%s' has no " IDENTITY_FILE,
-                    data_dir);
+        error_set(error, ERROR_NOT_FOUND, "'%s' has no " IDENTITY_FILE, data_dir);
     return self;
 }
 

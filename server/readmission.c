@@ -1,4 +1,5 @@
 #include "server/readmission.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/message.h"
 #include "base/random.h"
@@ -194,12 +195,11 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
     server_status_fail(board, damage);
     g_auto(GStrv) addresses = server_identity_other_addresses(identity);
     if (addresses[0] == NULL) {
-        g_set_error(
-            error, READMISSION_ERROR, 0,
-            "%s. No other server is known that could bring it back (--join), and nothing "
-            "has been changed: put the data directory of a backup in its place, or see with "
-            "`brood server recover --data-dir %s --show` how far the log can be read",
-            damage, identity->data_dir);
+        error_set(error, ERROR_FAILED,
+                  "%s. No other server is known that could bring it back (--join), and nothing "
+                  "has been changed: put the data directory of a backup in its place, or see with "
+                  "`brood server recover --data-dir %s --show` how far the log can be read",
+                  damage, identity->data_dir);
         return READMISSION_FAILED;
     }
     message_autofree Brood__Rejoin *kept =
@@ -235,12 +235,10 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
         return false;
     Brood__ServerSelf *self = found;
     if (self != NULL && self->id == kept->new_id) return true; /* written before a crash */
-    if (self == NULL || self->id != kept->old_id) {
-        g_set_error(error, READMISSION_ERROR, 0,
-                    "'%s/" IDENTITY_FILE "' is not server %" G_GUINT64_FORMAT "'s", data_dir,
-                    kept->old_id);
-        return false;
-    }
+    if (self == NULL || self->id != kept->old_id)
+        return error_set(error, ERROR_FAILED,
+                         "'%s/" IDENTITY_FILE "' is not server %" G_GUINT64_FORMAT "'s", data_dir,
+                         kept->old_id);
     if (!json_file_write(aside, IDENTITY_FILE, &self->base, error)) return false;
     char *cluster = bootstrap_cluster_name(self);
     g_free(self->cluster);

@@ -1,5 +1,6 @@
 #include "server/removal_watch.h"
 
+#include "base/error.h"
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/tokens.h"
@@ -146,7 +147,7 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
         if (strcmp(client_scheme(watch->client.http), "http") == 0)
             client_set_token(watch->client.http, tokens->local);
         if (pthread_create(&watch->thread, NULL, run, &watch->client) == 0) return watch;
-        g_set_error_literal(error, G_THREAD_ERROR, G_THREAD_ERROR_AGAIN, "cannot start a thread");
+        error_set(error, ERROR_AGAIN, "cannot start a thread");
         cluster_client_close(&watch->client);
     }
     watch_free(watch);

@@ -1,4 +1,5 @@
 #include "server/server.h"
+#include "base/error.h"
 #include "base/heap_trim.h"
 #include "base/trace.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -119,8 +120,7 @@ struct server *server_open(const struct server_options *options, GError **error)
     if (server->lock < 0) goto fail;
     status = uv_loop_init(&server->loop);
     if (status != 0) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "open the event loop: %s",
-                    uv_strerror(status));
+        error_set(error, ERROR_FAILED, "open the event loop: %s", uv_strerror(status));
         goto unlock;
     }
     /* Held up for longer, the loop is about to cost this server its leadership. */

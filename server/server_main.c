@@ -2,6 +2,7 @@
 
 #include "base/address.h"
 #include "base/descriptor_table.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/log.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -199,7 +200,7 @@ static int open_and_serve(struct run *run, GError **error)
     if (!first_start_wait(run->identity, (unsigned)run->config->bootstrap_expect, error))
         return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
     if (!start_raft(run, error))
-        return raft_node_is_damage(*error) ? await_readmission(run, error) : EXIT_FAILURE;
+        return error_is(*error, ERROR_DAMAGED) ? await_readmission(run, error) : EXIT_FAILURE;
     brood_notify("STATUS=takes part in its cluster");
     g_message("server %" G_GUINT64_FORMAT " serves %s://%s", run->options.id,
               tls_scheme(run->https), run->config->http);

@@ -1,5 +1,6 @@
 #include "server/token_files.h"
 
+#include "base/error.h"
 #include "base/new_file.h"
 #include "base/random.h"
 #include "base/small_file.h"
@@ -19,9 +20,7 @@ static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GErro
     } else if (token_hash(text, hash, &fault)) {
         return true;
     }
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "--admin-token-file '%s': %s", path,
-                fault.detail);
-    return false;
+    return error_set(error, ERROR_INVALID, "--admin-token-file '%s': %s", path, fault.detail);
 }
 
 /* A full disk must not keep the server from starting. */
@@ -59,7 +58,6 @@ char **local_token_read(const char *data_dir, GError **error)
     if (!g_file_get_contents(path, &text, NULL, error)) return NULL;
     g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
     if (g_strv_length(lines) > LOCAL_TOKEN_LINES) return g_steal_pointer(&lines);
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' is damaged; restart the server",
-                path);
+    error_set(error, ERROR_INVALID, "'%s' is damaged; restart the server", path);
     return NULL;
 }

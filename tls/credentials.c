@@ -1,5 +1,6 @@
 #include "tls/credentials.h"
 #include "base/address.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
 #include "tls/verify.h"
@@ -28,7 +29,8 @@ static bool read_file(const char *path, struct tls_file *file, GError **error)
     file->pem.size = (unsigned)text->len;
     file->pem.data = (unsigned char *)g_string_free(text, FALSE);
     return whole && (file->pem.size <= TLS_FILE_BYTES_MAX ||
-                     tls_fail(error, "'%s' is larger than %d bytes", path, TLS_FILE_BYTES_MAX));
+                     error_set(error, ERROR_FAILED, "'%s' is larger than %d bytes", path,
+                               TLS_FILE_BYTES_MAX));
 }
 
 static bool is_same(const struct tls_file *one, const struct tls_file *other)
@@ -50,7 +52,8 @@ static bool make_copy(struct tls_file *file, GError **error)
         file->copy_path = g_strdup_printf("/proc/self/fd/%s%d", slashes, file->copy_fd);
         if (new_file_write_all(file->copy_fd, file->pem.data, file->pem.size)) return true;
     }
-    return tls_fail(error, "copy the certificates into memory: %s", g_strerror(errno));
+    return error_set(error, ERROR_FAILED, "copy the certificates into memory: %s",
+                     g_strerror(errno));
 }
 
 static void clear_file(struct tls_file *file)
@@ -70,14 +73,14 @@ static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *f
     if (files->role == TLS_NOBODY) return true;
     if (!tls_certificate_is_for(certificate, files->role, files->name)) {
         g_autofree char *wanted = tls_identity_dns_name(files->role, files->name);
-        return tls_fail(error, "has a certificate that is not for its %s (%s)",
-                        files->role == TLS_SERVER ? "id" : "name alone", wanted);
+        return error_set(error, ERROR_FAILED, "has a certificate that is not for its %s (%s)",
+                         files->role == TLS_SERVER ? "id" : "name alone", wanted);
     }
     return files->address == NULL || !address_split(files->address, host, port) ||
            gnutls_x509_crt_check_hostname(certificate, host) != 0 ||
-           tls_fail(error,
-                    "has a certificate that is not for its address (brood tls cert --host %s)",
-                    host);
+           error_set(error, ERROR_FAILED,
+                     "has a certificate that is not for its address (brood tls cert --host %s)",
+                     host);
 }
 
 static bool load_chain(struct tls_credentials *into, const struct tls_files *files,
@@ -92,12 +95,13 @@ static bool load_chain(struct tls_credentials *into, const struct tls_files *fil
                                                    &into->key.pem, GNUTLS_X509_FMT_PEM);
     }
     if (code == GNUTLS_E_CERTIFICATE_KEY_MISMATCH) {
-        return tls_fail(error, "the key in '%s' does not belong to the certificate in '%s'",
-                        files->key, files->certificate);
+        return error_set(error, ERROR_FAILED,
+                         "the key in '%s' does not belong to the certificate in '%s'", files->key,
+                         files->certificate);
     }
     if (code < 0) {
-        return tls_fail(error, "'%s' holds no key that can be used: %s", files->key,
-                        gnutls_strerror(code));
+        return error_set(error, ERROR_FAILED, "'%s' holds no key that can be used: %s", files->key,
+                         gnutls_strerror(code));
     }
     into->names = tls_certificate_names(chain[0]);
     if (check_names(chain[0], files, error) &&
@@ -119,12 +123,13 @@ static bool load_certificate(struct tls_credentials *into, const struct tls_file
     int code = gnutls_x509_crt_list_import2(&chain, &count, &into->certificate.pem,
                                             GNUTLS_X509_FMT_PEM, 0);
     if (code < 0) {
-        return tls_fail(error, "'%s' holds no certificate that can be used: %s", files->certificate,
-                        gnutls_strerror(code));
+        return error_set(error, ERROR_FAILED, "'%s' holds no certificate that can be used: %s",
+                         files->certificate, gnutls_strerror(code));
     }
-    bool good = count <= TLS_CHAIN_MAX ? load_chain(into, files, chain, count, error)
-                                       : tls_fail(error, "'%s' holds more than %d certificates",
-                                                  files->certificate, TLS_CHAIN_MAX);
+    bool good = count <= TLS_CHAIN_MAX
+                    ? load_chain(into, files, chain, count, error)
+                    : error_set(error, ERROR_FAILED, "'%s' holds more than %d certificates",
+                                files->certificate, TLS_CHAIN_MAX);
     for (unsigned i = 0; i < count; i++)
         gnutls_x509_crt_deinit(chain[i]);
     gnutls_free(chain);
@@ -140,13 +145,14 @@ static bool load(struct tls_credentials *into, const struct tls_files *files, GE
         gnutls_priority_init2(&into->priority,
                               "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-MAC-ALL:+AEAD", NULL,
                               GNUTLS_PRIORITY_INIT_DEF_APPEND) < 0) {
-        return tls_fail(error, "GnuTLS cannot be prepared for TLS 1.2 or later");
+        return error_set(error, ERROR_FAILED, "GnuTLS cannot be prepared for TLS 1.2 or later");
     }
     int count = gnutls_certificate_set_x509_trust_mem(into->loaded, &into->authority.pem,
                                                       GNUTLS_X509_FMT_PEM);
     if (count <= 0) {
-        return tls_fail(error, "'%s' holds no authority that can be used: %s", files->authority,
-                        gnutls_strerror(count == 0 ? GNUTLS_E_NO_CERTIFICATE_FOUND : count));
+        return error_set(error, ERROR_FAILED, "'%s' holds no authority that can be used: %s",
+                         files->authority,
+                         gnutls_strerror(count == 0 ? GNUTLS_E_NO_CERTIFICATE_FOUND : count));
     }
     return (files->certificate == NULL || load_certificate(into, files, error)) &&
            make_copy(&into->authority, error) && make_copy(&into->certificate, error) &&

@@ -1,4 +1,5 @@
 #include "tls/issue.h"
+#include "base/error.h"
 #include "base/new_file.h"
 #include <arpa/inet.h>
 #include <gnutls/crypto.h>
@@ -15,7 +16,7 @@ struct key_id {
 
 static bool done(int code, GError **error)
 {
-    return code >= 0 || tls_fail(error, "%s", gnutls_strerror(code));
+    return code >= 0 || error_set(error, ERROR_FAILED, "%s", gnutls_strerror(code));
 }
 
 void tls_pair_clear(struct tls_pair *pair)
@@ -91,7 +92,8 @@ bool tls_issue_certificate(const struct tls_pair *authority, const struct tls_su
     g_assert(subject->role == TLS_SERVER || subject->hosts == NULL);
     g_autofree char *name = tls_identity_dns_name(subject->role, subject->name);
     time_t now_s = time(NULL), last_s = gnutls_x509_crt_get_expiration_time(authority->certificate);
-    if (last_s <= now_s) return tls_fail(error, "the authority has expired, or the clock is wrong");
+    if (last_s <= now_s)
+        return error_set(error, ERROR_FAILED, "the authority has expired, or the clock is wrong");
     if (!begin(pair, name, MIN(now_s + subject->lifetime_s, last_s), error)) return false;
     gnutls_x509_crt_t made = pair->certificate;
     int code = add_host(made, name);
@@ -145,17 +147,18 @@ bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
     gnutls_x509_crt_t *all = NULL;
     unsigned count = 0;
     if (gnutls_x509_privkey_import2(pair->key, &key, GNUTLS_X509_FMT_PEM, NULL, 0) < 0)
-        return tls_fail(error, "'%s' holds no key that can be used", key_file);
+        return error_set(error, ERROR_FAILED, "'%s' holds no key that can be used", key_file);
     if (gnutls_x509_crt_list_import2(&all, &count, &certificates, GNUTLS_X509_FMT_PEM, 0) < 0)
-        return tls_fail(error, "'%s' holds no certificate that can be used", certificate_file);
+        return error_set(error, ERROR_FAILED, "'%s' holds no certificate that can be used",
+                         certificate_file);
     for (unsigned i = 0; i < count; i++)
         if (pair->certificate == NULL && is_authority_of(all[i], pair->key))
             pair->certificate = all[i];
         else gnutls_x509_crt_deinit(all[i]);
     gnutls_free(all);
     return pair->certificate != NULL ||
-           tls_fail(error, "the key in '%s' belongs to no authority in '%s'", key_file,
-                    certificate_file);
+           error_set(error, ERROR_FAILED, "the key in '%s' belongs to no authority in '%s'",
+                     key_file, certificate_file);
 }
 
 bool tls_pair_write(const struct tls_pair *pair, const char *certificate_file, const char *key_file,

@@ -1,20 +1,11 @@
 #include "tls/verify.h"
+#include "base/error.h"
 #include <arpa/inet.h>
 #include <string.h>
 #include <time.h>
 
 #define NAMES_MAX 256
 #define NAME_BYTES 256
-
-bool tls_fail(GError **error, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    g_propagate_error(
-        error, g_error_new_valist(g_quark_from_static_string("brood-tls"), 0, format, arguments));
-    va_end(arguments);
-    return false;
-}
 
 /* ---- names */
 
@@ -101,10 +92,10 @@ static bool fail_by_time(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t
     g_autofree char *from = text_of_time(gnutls_x509_crt_get_activation_time(chain[0]));
     g_autofree char *to = text_of_time(find_expiry(authorities, chain, count));
     g_autofree char *now = text_of_time(time(NULL));
-    return tls_fail(error,
-                    "has a certificate, or an authority, that has expired or is not valid yet: "
-                    "from %s to %s, and the clock here says %s",
-                    from, to, now);
+    return error_set(error, ERROR_FAILED,
+                     "has a certificate, or an authority, that has expired or is not valid yet: "
+                     "from %s to %s, and the clock here says %s",
+                     from, to, now);
 }
 
 static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities,
@@ -116,19 +107,21 @@ static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities
     int code =
         gnutls_x509_trust_list_verify_crt2(authorities, chain, count, &wanted, 1, 0, &faults, NULL);
     if (code < 0)
-        return tls_fail(error, "has a certificate that cannot be verified: %s",
-                        gnutls_strerror(code));
+        return error_set(error, ERROR_FAILED, "has a certificate that cannot be verified: %s",
+                         gnutls_strerror(code));
     if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0)
         return fail_by_time(authorities, chain, count, error);
     if ((faults & GNUTLS_CERT_PURPOSE_MISMATCH) != 0) {
-        return tls_fail(
-            error,
+        return error_set(
+            error, ERROR_FAILED,
             "has a certificate for another purpose: all need clientAuth, and a server's must be "
             "good for both ends of a connection (extendedKeyUsage=serverAuth,clientAuth)");
     }
     if ((faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0)
-        return tls_fail(error, "has a certificate that no authority in --tls-ca has signed");
-    return faults == 0 || tls_fail(error, "has a certificate whose signature is not valid");
+        return error_set(error, ERROR_FAILED,
+                         "has a certificate that no authority in --tls-ca has signed");
+    return faults == 0 ||
+           error_set(error, ERROR_FAILED, "has a certificate whose signature is not valid");
 }
 
 bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,

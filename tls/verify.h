@@ -11,9 +11,6 @@
 G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_crt_t, gnutls_x509_crt_deinit, NULL)
 G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_privkey_t, gnutls_x509_privkey_deinit, NULL)
 
-/* Sets `*error` to the sentence, and returns false. */
-bool tls_fail(GError **error, const char *format, ...) G_GNUC_PRINTF(2, 3);
-
 /* Its DNS names in lower case and its addresses, or else its common name; for g_strfreev. */
 char **tls_certificate_names(gnutls_x509_crt_t certificate);
 /* Is it for exactly this role and name? A server's may be for several ids. */

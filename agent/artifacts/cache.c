@@ -1,5 +1,6 @@
 #include "agent/artifacts/cache.h"
 #include "agent/artifacts/tree.h"
+#include "base/error.h"
 #include "base/hex.h"
 #include "base/message.h"
 #include "model/spec/artifact.h"
@@ -261,7 +262,7 @@ static void job_finish(struct artifact_cache *cache, struct job *job)
             enqueue(cache, job->folder, wait);
         }
     }
-    if (g_error_matches(job->error, G_FILE_ERROR, G_FILE_ERROR_NOSPC)) cache->disk_full = true;
+    if (error_is(job->error, ERROR_NO_SPACE)) cache->disk_full = true;
     if (job->kind == JOB_FETCH || cache->trim_again) artifact_cache_trim(cache);
     job_free(job);
 }

@@ -1,6 +1,7 @@
 #include "agent/artifacts/install.h"
 #include "agent/artifacts/tree.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/folder.h"
 #include "model/limits.h"
@@ -78,9 +79,7 @@ static bool await_unpacker(const struct install *install, pid_t pid, int output,
     if (read(output, said, sizeof said - 1) <= 0)
         g_snprintf(said, sizeof said, "brood-unpack ended with wait status %d", status);
     bool full = WIFEXITED(status) && WEXITSTATUS(status) == ENOSPC;
-    g_set_error(error, G_FILE_ERROR, full ? G_FILE_ERROR_NOSPC : G_FILE_ERROR_INVAL, "unpack: %s",
-                g_strchomp(said));
-    return false;
+    return error_set(error, full ? ERROR_NO_SPACE : ERROR_INVALID, "unpack: %s", g_strchomp(said));
 }
 
 static bool unpack(const struct install *install, const Brood__Artifact *artifact, const char *file,
@@ -159,7 +158,7 @@ bool artifacts_install(const struct artifact_order *order, const char *path, con
     bool done = make_folder(cache, 0711, error) && make_folder(part, 0700, error) &&
                 fill(&install, error) &&
                 (rename(root, path) == 0 || fail_errno(error, "make", path));
-    if (!g_error_matches(*error, G_FILE_ERROR, G_FILE_ERROR_AGAIN)) folder_remove(part, NULL);
+    if (!error_is(*error, ERROR_AGAIN)) folder_remove(part, NULL);
     return done;
 }
 

@@ -1,4 +1,5 @@
 #include "agent/artifacts/tree.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "model/spec/artifact.h"
 #include <fcntl.h>
@@ -34,8 +35,7 @@ static int failed(const char *what, const char *path)
 
 static int refuse(const char *path, const char *why)
 {
-    g_set_error(walking.error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'.%.100s' %s",
-                path + strlen(walking.root), why);
+    error_set(walking.error, ERROR_INVALID, "'.%.100s' %s", path + strlen(walking.root), why);
     return 1;
 }
 

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 /* Takes over what brood-unpack has left: all becomes this user's, with mode 0755 or 0644. Fails
- * with G_FILE_ERROR_INVAL for a special file, or a link that leads out of `root`. */
+ * with ERROR_INVALID for a special file, or a link that leads out of `root`. */
 bool tree_adopt(const char *root, GError **error);
 /* Makes all of it durable. */
 bool tree_sync(const char *root, GError **error);

@@ -5,6 +5,7 @@
 #include "agent/logs/log_writer.h"
 #include "base/clock.h"
 #include "base/deadline.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "model/limits.h"
 #include <errno.h>
@@ -307,8 +308,8 @@ char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint3
 struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
 {
     if (g_mkdir_with_parents(directory, 0700) != 0) {
-        g_set_error(error, G_FILE_ERROR, (gint)g_file_error_from_errno(errno),
-                    "make directory '%s': %s", directory, g_strerror(errno));
+        error_set(error, error_code_from_errno(errno), "make directory '%s': %s", directory,
+                  g_strerror(errno));
         return NULL;
     }
     struct logs *logs = g_new0(struct logs, 1);

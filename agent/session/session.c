@@ -2,6 +2,7 @@
 #include "agent/session/renewer.h"
 #include "agent/session/request_slot.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/message.h"
 #include <inttypes.h>
 #include <malloc.h>
@@ -486,8 +487,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     session->servers = endpoints_new(servers);
     session->poll_servers = endpoints_new(servers);
     if (session->servers == NULL) {
-        g_set_error(error, G_IO_CHANNEL_ERROR, G_IO_CHANNEL_ERROR_INVAL,
-                    "'%s' is not a list of servers (host:port,host:port)", servers);
+        error_set(error, ERROR_INVALID, "'%s' is not a list of servers (host:port,host:port)",
+                  servers);
         goto fail;
     }
     endpoints_spread(session->servers, node);

@@ -1,6 +1,7 @@
 #include "agent/store/record_file.h"
 #include "agent/store/store.h"
 #include "base/compare.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/hash.h"
 #include <errno.h>
@@ -99,9 +100,7 @@ static bool read_place(struct record_file *file, const char *name, const struct 
     if (size < 0) return fail_errno(error, "read", file->path);
     if (parse(text, (size_t)size, record) == place->size && strcmp(record->name, name) == 0)
         return true;
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_IO, "read '%s': others have changed it",
-                file->path);
-    return false;
+    return error_set(error, ERROR_FAILED, "read '%s': others have changed it", file->path);
 }
 
 /* The newest records, sorted by name, as they are in the file: `file->live` bytes. NULL on error.

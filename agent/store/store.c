@@ -4,6 +4,7 @@
 #include "agent/session/waits.h"
 #include "agent/store/record_file.h"
 #include "agent/store/secret_files.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/message.h"
 #include "base/small_file.h"
@@ -135,9 +136,8 @@ static bool check_claim(const struct store *store, GError **error)
     if (store->pid_file == NULL || getppid() == store->warden) return true;
     g_autofree char *text = small_file_read(store->pid_file, NULL);
     if (text != NULL && g_ascii_strtoll(text, NULL, 10) == getpid()) return true;
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_PERM,
-                "write to '%s': another agent has taken over", store->directory);
-    return false;
+    return error_set(error, ERROR_FAILED, "write to '%s': another agent has taken over",
+                     store->directory);
 }
 
 /* ---------------------------------------------------------------- writing */
@@ -227,9 +227,7 @@ static bool submit(struct store *store, struct write write, GError **error)
             return false;
         }
     }
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_AGAIN, "write to '%s': it stands still",
-                store->directory);
-    return false;
+    return error_set(error, ERROR_AGAIN, "write to '%s': it stands still", store->directory);
 }
 
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,

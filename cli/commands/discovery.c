@@ -1,5 +1,6 @@
 /* dns, template: names and groups for programs that know nothing of brood. Both run until they are
  * told to stop. */
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/log.h"
 #include "base/new_file.h"
@@ -179,10 +180,8 @@ static bool write_if_changed(struct writer *writer, GError **error)
     struct stat old;
     g_autofree char *before = NULL;
     bool exists = stat(writer->path, &old) == 0;
-    if (exists && !S_ISREG(old.st_mode)) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' is not a file", writer->path);
-        return false;
-    }
+    if (exists && !S_ISREG(old.st_mode))
+        return error_set(error, ERROR_INVALID, "'%s' is not a file", writer->path);
     if (g_file_get_contents(writer->path, &before, NULL, NULL) &&
         strcmp(before, writer->text->str) == 0)
         return true;
@@ -204,11 +203,8 @@ static bool send_signal(const struct writer *writer, GError **error)
     gint64 pid;
     if (!g_file_get_contents(option_pid_file, &text, NULL, error)) return false;
     /* 0 and below would mean many processes. */
-    if (!g_ascii_string_to_signed(g_strstrip(text), 10, 1, G_MAXINT, &pid, NULL)) {
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL, "'%s' holds no process id",
-                    option_pid_file);
-        return false;
-    }
+    if (!g_ascii_string_to_signed(g_strstrip(text), 10, 1, G_MAXINT, &pid, NULL))
+        return error_set(error, ERROR_INVALID, "'%s' holds no process id", option_pid_file);
     return kill((pid_t)pid, writer->signal) == 0 ||
            fail_errno(error, "signal the process in", option_pid_file);
 }
@@ -250,8 +246,7 @@ static bool run_after(const struct writer *writer, GError **error)
         kill(-run->process.pid, SIGKILL);
         await(&run->ended, FOR_EVER);
     }
-    if (!run->succeeded)
-        g_set_error(error, G_SPAWN_ERROR, G_SPAWN_ERROR_FAILED, "run '%s': %s", options.file, why);
+    if (!run->succeeded) error_set(error, ERROR_FAILED, "run '%s': %s", options.file, why);
     uv_close((uv_handle_t *)&run->process, on_command_closed);
     return run->succeeded;
 }

@@ -1,5 +1,6 @@
 /* import: the files of other supervisors, or what systemd runs, as a manifest. */
 #include "cli/commands/import.h"
+#include "base/error.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_vars.h"
 #include <errno.h>
@@ -68,11 +69,8 @@ static bool read_running(struct import *import, char **named, GError **error)
     g_auto(GStrv) units = *named != NULL ? g_strdupv(named) : running_units(error);
     for (char **unit = units; unit != NULL && *unit != NULL; unit++) {
         const char *const show[] = {"systemctl", "show", "--all", "--", *unit, NULL};
-        if (strpbrk(*unit, "*?[") != NULL) {
-            g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE,
-                        "name units, not patterns");
-            return false;
-        }
+        if (strpbrk(*unit, "*?[") != NULL)
+            return error_set(error, ERROR_INVALID, "name units, not patterns");
         g_autofree char *shown = import_output_of(show, error);
         if (shown == NULL) return false;
         import_running(import, shown);

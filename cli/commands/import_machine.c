@@ -1,4 +1,5 @@
 /* import_machine.c — files and programs, for the readers in import. */
+#include "base/error.h"
 #include "cli/commands/import.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +27,7 @@ static GString *read_file(const char *path, GError **error)
     while (size >= 0 && bytes->len <= IMPORT_FILE_BYTES &&
            (size = read(file, part, sizeof part)) > 0)
         g_string_append_len(bytes, part, size);
-    if (size < 0) g_set_error_literal(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, g_strerror(errno));
+    if (size < 0) error_set(error, ERROR_FAILED, "%s", g_strerror(errno));
     if (file >= 0 && !is_input) close(file);
     return size < 0 ? NULL : g_steal_pointer(&bytes);
 }
@@ -57,8 +58,7 @@ char *import_output_of(const char *const *command, GError **error)
                       &complaint, &status, error))
         return NULL;
     if (status == 0) return g_steal_pointer(&output);
-    g_set_error(error, G_SPAWN_ERROR, G_SPAWN_ERROR_FAILED, "%s failed: %.400s", command[0],
-                g_strstrip(complaint));
+    error_set(error, ERROR_FAILED, "%s failed: %.400s", command[0], g_strstrip(complaint));
     return NULL;
 }
 

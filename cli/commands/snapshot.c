@@ -1,6 +1,7 @@
 /* snapshot save, inspect, restore: the cluster's state in a file, and a cluster of one from such a
  * file. */
 #include "base/address.h"
+#include "base/error.h"
 #include "base/message.h"
 #include "base/new_file.h"
 #include "cli/api.h"
@@ -199,11 +200,11 @@ static bool is_empty(const char *path, GError **error)
     if (directory == NULL) return false;
     while ((name = g_dir_read_name(directory)) != NULL) {
         if (strcmp(name, "lock") == 0 || strcmp(name, "lost+found") == 0) continue;
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_EXIST,
-                    "'%s' is not empty: it has '%s'. A snapshot can only be restored into an empty "
-                    "directory",
-                    path, name);
-        return false;
+        return error_set(
+            error, ERROR_FAILED,
+            "'%s' is not empty: it has '%s'. A snapshot can only be restored into an empty "
+            "directory",
+            path, name);
     }
     return true;
 }
@@ -268,16 +269,10 @@ static bool restore(GMappedFile *file, GError **error)
 
 static bool check_options(GError **error)
 {
-    if (option_data_dir == NULL || option_http == NULL || option_raft == NULL) {
-        g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE,
-                    "--data-dir, --id, --http and --raft are needed");
-        return false;
-    }
-    if (option_id < 1 || option_id > G_MAXINT32) {
-        g_set_error(error, G_OPTION_ERROR, G_OPTION_ERROR_BAD_VALUE,
-                    "--id must lie between 1 and %d", G_MAXINT32);
-        return false;
-    }
+    if (option_data_dir == NULL || option_http == NULL || option_raft == NULL)
+        return error_set(error, ERROR_INVALID, "--data-dir, --id, --http and --raft are needed");
+    if (option_id < 1 || option_id > G_MAXINT32)
+        return error_set(error, ERROR_INVALID, "--id must lie between 1 and %d", G_MAXINT32);
     return config_check_advertised("http", &option_http, error) &&
            config_check_advertised("raft", &option_raft, error);
 }

@@ -1,5 +1,6 @@
 /* tls: makes a cluster's certificate authority and its certificates. No server is asked. */
 #include "base/address.h"
+#include "base/error.h"
 #include "cli/command.h"
 #include "model/spec/spec.h"
 #include "tls/issue.h"
@@ -24,7 +25,7 @@ static char *path_of(const char *stem, const char *extension)
 static bool check_days(int days, GError **error)
 {
     return (days >= 1 && days <= DAYS_MAX) ||
-           tls_fail(error, "--days: from 1 to %d, not %d", DAYS_MAX, days);
+           error_set(error, ERROR_INVALID, "--days: from 1 to %d, not %d", DAYS_MAX, days);
 }
 
 static bool write_pair(const struct tls_pair *pair, const char *stem, GError **error)
@@ -115,10 +116,13 @@ static bool take_hosts(GPtrArray *hosts, GError **error)
         g_autofree char *lower = g_ascii_strdown(*host, -1);
         bool is_name = lower[0] != '[' && address_is_host(lower, strlen(lower));
         if (!is_name && !g_hostname_is_ip_address(lower))
-            return tls_fail(error, "--host: '%s' is no address or DNS name, without a port", *host);
+            return error_set(error, ERROR_INVALID,
+                             "--host: '%s' is no address or DNS name, without a port", *host);
         if (g_str_has_suffix(lower, ".brood"))
-            return tls_fail(error, "--host: names that end in .brood are for roles");
-        if (hosts->len == HOSTS_MAX) return tls_fail(error, "--host: at most %d", HOSTS_MAX);
+            return error_set(error, ERROR_INVALID,
+                             "--host: names that end in .brood are for roles");
+        if (hosts->len == HOSTS_MAX)
+            return error_set(error, ERROR_INVALID, "--host: at most %d", HOSTS_MAX);
         if (!g_strv_contains(always, lower)) g_ptr_array_add(hosts, *host);
     }
     for (size_t i = 0; i < G_N_ELEMENTS(always); i++)
@@ -130,20 +134,24 @@ static bool take_hosts(GPtrArray *hosts, GError **error)
 static bool take_subject(struct tls_subject *subject, GPtrArray *hosts, GError **error)
 {
     if ((option_server != NULL) + (option_agent != NULL) + (option_client != NULL) != 1)
-        return tls_fail(error, "give one of --server ID, --agent NAME and --client NAME");
+        return error_set(error, ERROR_INVALID,
+                         "give one of --server ID, --agent NAME and --client NAME");
     if (!check_days(option_days, error)) return false;
     subject->lifetime_s = option_days * DAY_S;
     if (option_server == NULL) {
         subject->role = option_agent != NULL ? TLS_AGENT : TLS_CLIENT;
         subject->name = option_agent != NULL ? option_agent : option_client;
-        if (option_hosts != NULL) return tls_fail(error, "--host is only for --server");
+        if (option_hosts != NULL)
+            return error_set(error, ERROR_INVALID, "--host is only for --server");
         return name_is_valid(subject->name) ||
-               tls_fail(error, "--%s: a name has a-z, 0-9, '.', '_' and '-', not '%s'",
-                        role_names[subject->role], subject->name);
+               error_set(error, ERROR_INVALID,
+                         "--%s: a name has a-z, 0-9, '.', '_' and '-', not '%s'",
+                         role_names[subject->role], subject->name);
     }
     if (option_server[0] == '0' ||
         !g_ascii_string_to_unsigned(option_server, 10, 1, G_MAXINT64, NULL, NULL)) {
-        return tls_fail(error, "--server: the server's --id, such as 1, not '%s'", option_server);
+        return error_set(error, ERROR_INVALID, "--server: the server's --id, such as 1, not '%s'",
+                         option_server);
     }
     if (!take_hosts(hosts, error)) return false;
     subject->role = TLS_SERVER;

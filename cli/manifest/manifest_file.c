@@ -1,5 +1,6 @@
 #include "cli/manifest/manifest_file.h"
 #include "base/compare.h"
+#include "base/error.h"
 #include "cli/api.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_vars.h"
@@ -12,8 +13,7 @@
 
 static bool refuse(GError **error, const char *format, const char *text)
 {
-    g_set_error(error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, format, text);
-    return false;
+    return error_set(error, ERROR_INVALID, format, text);
 }
 
 /* The manifest that gathers the children without one of their own; NULL: there are none. */
@@ -256,10 +256,9 @@ static bool take_settings(cJSON *to, cJSON *from, GError **error)
         if (there == NULL) {
             cJSON_AddItemToObject(to, item->string, cJSON_DetachItemViaPointer(from, item));
         } else if (!cJSON_Compare(there, item, true)) {
-            g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
-                        "two manifests of the supervisor '%s' differ in '%s'", supervisor_of(to),
-                        item->string);
-            return false;
+            return error_set(error, ERROR_INVALID,
+                             "two manifests of the supervisor '%s' differ in '%s'",
+                             supervisor_of(to), item->string);
         }
     }
     return true;

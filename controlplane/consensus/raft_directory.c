@@ -1,4 +1,5 @@
 #include "controlplane/consensus/raft_directory.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
 
@@ -27,12 +28,9 @@ static int lock_directory(const char *data_dir, GError **error)
         return -1;
     }
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) {
-        if (errno == EWOULDBLOCK) {
-            g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_EXIST,
-                        "another server uses the data directory '%s'", data_dir);
-        } else {
-            fail_errno(error, "lock", path);
-        }
+        if (errno == EWOULDBLOCK)
+            error_set(error, ERROR_FAILED, "another server uses the data directory '%s'", data_dir);
+        else fail_errno(error, "lock", path);
         close(lock);
         return -1;
     }
@@ -100,7 +98,7 @@ static bool finish_install(const char *data_dir, GError **error)
     g_autoptr(GError) problem = NULL;
     unsigned long long term, index;
     if (!g_file_get_contents(path, &text, NULL, &problem)) {
-        if (g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return true;
+        if (error_is(problem, ERROR_NOT_FOUND)) return true;
         g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
         return false;
     }
@@ -169,25 +167,21 @@ bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *
     g_autoptr(GError) problem = NULL;
     struct raft_directory_mark found = {.phase = RAFT_DIRECTORY_FRESH};
     if (g_key_file_load_from_file(keys, path, G_KEY_FILE_NONE, &problem)) {
-        if (!mark_from_keys(keys, &found)) {
-            g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
-                        "'%s' is damaged: a server's id, address and phase are not all there",
-                        path);
-            return false;
-        }
-    } else if (!g_error_matches(problem, G_FILE_ERROR, G_FILE_ERROR_NOENT)) {
+        if (!mark_from_keys(keys, &found))
+            return error_set(error, ERROR_INVALID,
+                             "'%s' is damaged: a server's id, address and phase are not all there",
+                             path);
+    } else if (!error_is(problem, ERROR_NOT_FOUND)) {
         g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
         return false;
     } else {
         g_autofree char *file = first_file(data_dir);
-        if (file != NULL) {
-            g_set_error(
-                error, G_FILE_ERROR, G_FILE_ERROR_INVAL,
+        if (file != NULL)
+            return error_set(
+                error, ERROR_INVALID,
                 "'%s' is missing although '%s/raft' holds '%s': whose log that is cannot be "
                 "told",
                 path, data_dir, file);
-            return false;
-        }
     }
     *mark = found;
     return true;

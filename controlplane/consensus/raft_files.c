@@ -1,4 +1,5 @@
 #include "controlplane/consensus/raft_files.h"
+#include "base/error.h"
 #include "controlplane/consensus/raft_segment.h"
 
 #include <glib/gstdio.h>
@@ -124,7 +125,7 @@ static GBytes *read_file(struct reading *reading, const char *name)
     char *bytes;
     gsize size;
     if (g_file_get_contents(path, &bytes, &size, &error)) return g_bytes_new_take(bytes, size);
-    if (g_error_matches(error, G_FILE_ERROR, G_FILE_ERROR_NOENT)) return g_bytes_new(NULL, 0);
+    if (error_is(error, ERROR_NOT_FOUND)) return g_bytes_new(NULL, 0);
     g_propagate_error(&reading->error, g_steal_pointer(&error));
     return NULL;
 }

@@ -1,5 +1,6 @@
 #include "controlplane/consensus/raft_inspect.h"
 
+#include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/folder.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -16,7 +17,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define RAFT_INSPECT_ERROR (g_quark_from_static_string("brood-raft-inspect"))
 #define COPY_BYTES (1024 * 1024)
 
 /* ---- the copy */
@@ -103,9 +103,8 @@ static void loaded_clear(struct loaded *loaded)
 
 static bool fail_raft(GError **error, int status, const char *path, const char *detail)
 {
-    g_set_error(error, RAFT_INSPECT_ERROR, status, "load the log in '%s': %s%s%s", path,
-                raft_strerror(status), detail[0] != '\0' ? ": " : "", detail);
-    return false;
+    return error_set(error, ERROR_FAILED, "load the log in '%s': %s%s%s", path,
+                     raft_strerror(status), detail[0] != '\0' ? ": " : "", detail);
 }
 
 static void io_closed(struct raft_io *io)
@@ -118,10 +117,7 @@ static bool load_copy(const char *path, const struct raft_directory_mark *mark,
 {
     uv_loop_t loop;
     int status = uv_loop_init(&loop);
-    if (status != 0) {
-        g_set_error(error, RAFT_INSPECT_ERROR, status, "open a loop: %s", uv_strerror(status));
-        return false;
-    }
+    if (status != 0) return error_set(error, ERROR_FAILED, "open a loop: %s", uv_strerror(status));
     struct raft_uv_transport transport = raft_alone_transport();
     struct raft_io io = {0};
     status = raft_uv_init(&io, &loop, path, &transport);
@@ -163,11 +159,9 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
         struct apply_result result;
         if (index <= report->snapshot_index || index > report->applied_index) continue;
         if (entry->type != RAFT_COMMAND) continue; /* barriers and members are libraft's matter */
-        if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result)) {
-            g_set_error(error, RAFT_INSPECT_ERROR, RAFT_MALFORMED,
-                        "entry %" G_GUINT64_FORMAT " of the log is damaged", (uint64_t)index);
-            return false;
-        }
+        if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result))
+            return error_set(error, ERROR_FAILED,
+                             "entry %" G_GUINT64_FORMAT " of the log is damaged", (uint64_t)index);
         apply_result_clear(&result);
     }
     return true;
@@ -176,12 +170,10 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
 static bool digest(const struct state *state, struct raft_inspect *report, GError **error)
 {
     const char *broken = state_check_invariants(state);
-    if (broken != NULL) {
-        g_set_error(error, RAFT_INSPECT_ERROR, RAFT_CORRUPT,
-                    "at index %" G_GUINT64_FORMAT " the state breaks its rules: %s",
-                    report->applied_index, broken);
-        return false;
-    }
+    if (broken != NULL)
+        return error_set(error, ERROR_FAILED,
+                         "at index %" G_GUINT64_FORMAT " the state breaks its rules: %s",
+                         report->applied_index, broken);
     struct snapshot *snapshot = snapshot_take(state);
     g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
     snapshot_free(snapshot);
@@ -223,12 +215,11 @@ static bool measure(const struct loaded *loaded, uint64_t index, struct raft_ins
     report->applied_index = index > 0 ? index : last;
     if (report->applied_index >= report->snapshot_index && report->applied_index <= last)
         return true;
-    g_set_error(error, RAFT_INSPECT_ERROR, RAFT_NOTFOUND,
-                "index %" G_GUINT64_FORMAT
-                " cannot be told: there is a snapshot of %" G_GUINT64_FORMAT
-                ", and the log ends with %" G_GUINT64_FORMAT,
-                index, report->snapshot_index, last);
-    return false;
+    return error_set(error, ERROR_FAILED,
+                     "index %" G_GUINT64_FORMAT
+                     " cannot be told: there is a snapshot of %" G_GUINT64_FORMAT
+                     ", and the log ends with %" G_GUINT64_FORMAT,
+                     index, report->snapshot_index, last);
 }
 
 static bool inspect_locked(const char *data_dir, uint64_t index, struct raft_inspect *report,
@@ -238,10 +229,8 @@ static bool inspect_locked(const char *data_dir, uint64_t index, struct raft_ins
     struct loaded loaded = {0};
     struct raft_inspect found = {0};
     if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
-    if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
-        g_set_error(error, RAFT_INSPECT_ERROR, RAFT_NOTFOUND, "no server has ever run there");
-        return false;
-    }
+    if (mark.phase != RAFT_DIRECTORY_INITIALISED)
+        return error_set(error, ERROR_FAILED, "no server has ever run there");
     found.id = mark.id;
     g_strlcpy(found.address, mark.address, sizeof found.address);
     if (!load(data_dir, &mark, &loaded, error)) return false;
@@ -257,7 +246,7 @@ bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_in
     bool done = false;
     int lock = -1;
     if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) /* the lock would make it */
-        g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_NOENT, "there is no such directory");
+        error_set(error, ERROR_NOT_FOUND, "there is no such directory");
     else lock = raft_directory_lock(data_dir, error);
     if (lock >= 0) {
         done = inspect_locked(data_dir, index, report, error);

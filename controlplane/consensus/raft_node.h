@@ -68,13 +68,11 @@ struct raft_node_hooks {
 };
 
 /* Opens: locks the directory, loads, starts; a server alone has applied its whole log then. The
- * process ignores SIGPIPE. Hooks are copied. Errors say what was being done. */
+ * process ignores SIGPIPE. Hooks are copied. Errors say what was being done. ERROR_DAMAGED means
+ * that the log's files no longer hold what this server had stored; a full disk, a missing
+ * permission or a read error is not damage. */
 struct raft_node *raft_node_open(const struct raft_node_options *options,
                                  const struct raft_node_hooks *hooks, GError **error);
-
-/* Did raft_node_open fail because the log's files no longer hold what this server had stored? A
- * full disk, a missing permission or a read error is no damage. */
-bool raft_node_is_damage(const GError *error);
 
 /* Proposes `count` entries (each of raft_fsm/fsm.h's framing, from raft_node_entry_new)
  * as one batch. Only while no batch is in flight, and raft_node_is_ready. Takes the entries over in

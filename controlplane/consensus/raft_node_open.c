@@ -1,6 +1,7 @@
 /* raft_node_open.c — how a node is opened and closed. */
 #include "controlplane/consensus/raft_node_internal.h"
 
+#include "base/error.h"
 #include "base/log.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
@@ -18,56 +19,41 @@
 
 /* ---- opening */
 
-/* Its codes are libraft's, and the ones here. */
-#define RAFT_NODE_DAMAGED 1000
-#define RAFT_NODE_ERROR (g_quark_from_static_string("brood-raft-node"))
-
 static bool fail_raft(GError **error, int status, const char *what, const char *detail)
 {
-    g_set_error(error, RAFT_NODE_ERROR, status, "%s: %s%s%s", what, raft_strerror(status),
-                detail[0] != '\0' ? ": " : "", detail);
-    return false;
+    return error_set(error, ERROR_FAILED, "%s: %s%s%s", what, raft_strerror(status),
+                     detail[0] != '\0' ? ": " : "", detail);
 }
 
 static bool node_check_mark(const struct raft_node_options *options,
                             const struct raft_directory_mark *mark, GError **error)
 {
     if (mark->phase != RAFT_DIRECTORY_INITIALISED) return true;
-    if (mark->recovering && !options->alone) {
-        g_set_error(error, RAFT_NODE_ERROR, RAFT_INVALID,
-                    "'%s' was being recovered, which was interrupted: repeat `brood server recover "
-                    "--data-dir %s --yes`",
-                    options->data_dir, options->data_dir);
-        return false;
-    }
-    if (mark->id != options->id) {
-        g_set_error(error, RAFT_NODE_ERROR, RAFT_BADID,
-                    "the data directory '%s' belongs to server %" G_GUINT64_FORMAT
-                    ", not to %" G_GUINT64_FORMAT,
-                    options->data_dir, mark->id, options->id);
-        return false;
-    }
-    if (strcmp(mark->address, options->address) != 0) {
-        g_set_error(error, RAFT_NODE_ERROR, RAFT_BADID,
-                    "server %" G_GUINT64_FORMAT " is known to the others as %s: it cannot be "
-                    "started as %s; should they be lost for good, `brood server recover` takes "
-                    "new addresses",
-                    mark->id, mark->address, options->address);
-        return false;
-    }
+    if (mark->recovering && !options->alone)
+        return error_set(
+            error, ERROR_FAILED,
+            "'%s' was being recovered, which was interrupted: repeat `brood server recover "
+            "--data-dir %s --yes`",
+            options->data_dir, options->data_dir);
+    if (mark->id != options->id)
+        return error_set(error, ERROR_FAILED,
+                         "the data directory '%s' belongs to server %" G_GUINT64_FORMAT
+                         ", not to %" G_GUINT64_FORMAT,
+                         options->data_dir, mark->id, options->id);
+    if (strcmp(mark->address, options->address) != 0)
+        return error_set(
+            error, ERROR_FAILED,
+            "server %" G_GUINT64_FORMAT " is known to the others as %s: it cannot be "
+            "started as %s; should they be lost for good, `brood server recover` takes "
+            "new addresses",
+            mark->id, mark->address, options->address);
     return true;
-}
-
-bool raft_node_is_damage(const GError *error)
-{
-    return g_error_matches(error, RAFT_NODE_ERROR, RAFT_NODE_DAMAGED);
 }
 
 static bool fail_damaged(GError **error, const char *data_dir, const char *what)
 {
-    g_set_error(error, RAFT_NODE_ERROR, RAFT_NODE_DAMAGED, "the files in '%s/raft' are damaged: %s",
-                data_dir, what);
-    return false;
+    return error_set(error, ERROR_DAMAGED, "the files in '%s/raft' are damaged: %s", data_dir,
+                     what);
 }
 
 /* libraft loads some damaged files silently, and crashes on others. */

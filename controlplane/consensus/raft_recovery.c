@@ -1,6 +1,7 @@
 #include "controlplane/consensus/raft_recovery.h"
 #include "base/clock.h"
 
+#include "base/error.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_node.h"
@@ -8,7 +9,6 @@
 
 #include <sys/random.h>
 
-#define RECOVERY_ERROR g_quark_from_static_string("brood-recover")
 #define ELECTION_MS 300
 #define HEARTBEAT_MS 30
 #define LIMIT_MS 60000 /* for replaying and writing; the disk is the only one to wait for */
@@ -79,8 +79,8 @@ static bool write_members(uv_loop_t *loop, const char *files,
         }
     }
     if (status != 0) {
-        g_set_error(error, RECOVERY_ERROR, status, "write the only member into the log: %s: %s",
-                    raft_strerror(status), io.errmsg);
+        error_set(error, ERROR_FAILED, "write the only member into the log: %s: %s",
+                  raft_strerror(status), io.errmsg);
     }
     raft_uv_close(&io);
     return status == 0;
@@ -163,9 +163,8 @@ static bool begin_era(struct recovery *recovery, const struct raft_directory_mar
         uv_run(recovery->loop, UV_RUN_ONCE);
     uv_close((uv_handle_t *)&recovery->limit, NULL);
     if (proposed && !recovery->failed && !recovery->lost) return true;
-    g_set_error_literal(error, RECOVERY_ERROR, 0,
-                        "the new era could not be written into the log: repeat it");
-    return false;
+    return error_set(error, ERROR_FAILED,
+                     "the new era could not be written into the log: repeat it");
 }
 
 static bool settle_state(uv_loop_t *loop, const char *data_dir,
@@ -203,10 +202,10 @@ static bool read_term(const char *files, uint64_t *term, GError **error)
     bool good = found.damage == NULL && found.last_index > 0;
     *term = found.term;
     if (found.damage != NULL) {
-        g_set_error(error, RECOVERY_ERROR, 0, "the log is damaged: %s", found.damage);
+        error_set(error, ERROR_FAILED, "the log is damaged: %s", found.damage);
     } else if (!good) {
-        g_set_error(error, RECOVERY_ERROR, 0,
-                    "'%s' has neither a log nor a snapshot: there is nothing to recover", files);
+        error_set(error, ERROR_FAILED,
+                  "'%s' has neither a log nor a snapshot: there is nothing to recover", files);
     }
     raft_files_clear(&found);
     return good;
@@ -218,10 +217,8 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
     uv_loop_t loop;
     uint64_t term;
     if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
-    if (mark.phase != RAFT_DIRECTORY_INITIALISED) {
-        g_set_error(error, RECOVERY_ERROR, 0, "no server has ever run in '%s'", data_dir);
-        return false;
-    }
+    if (mark.phase != RAFT_DIRECTORY_INITIALISED)
+        return error_set(error, ERROR_FAILED, "no server has ever run in '%s'", data_dir);
     g_autofree char *files = raft_directory_files(data_dir, error);
     if (files == NULL) return false;
     if (!read_term(files, &term, error)) return false;
@@ -313,8 +310,8 @@ static bool write_snapshot(uv_loop_t *loop, const char *files,
         uv_run(loop, UV_RUN_DEFAULT);
     }
     if (status != 0) {
-        g_set_error(error, RECOVERY_ERROR, status, "write the state to '%s': %s: %s", files,
-                    raft_strerror(status), writing.io.errmsg);
+        error_set(error, ERROR_FAILED, "write the state to '%s': %s: %s", files,
+                  raft_strerror(status), writing.io.errmsg);
     }
     raft_uv_close(&writing.io);
     return status == 0;

@@ -1,4 +1,5 @@
 #include "controlplane/peers/peer_credentials.h"
+#include "base/error.h"
 #include "base/small_file.h"
 #include "tls/verify.h"
 #include <glib/gstdio.h>
@@ -7,8 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PEER_CREDENTIALS_ERROR g_quark_from_static_string("brood-peer-credentials")
-
 #define ID_SIZE 24 /* as text */
 
 /* ---- secrets */
@@ -16,9 +15,8 @@
 static bool is_private(const char *path, GError **error)
 {
     if (path == NULL || !small_file_is_public(path)) return true;
-    g_set_error(error, PEER_CREDENTIALS_ERROR, 0,
-                "every user may use '%s': take their rights away (chmod o-rwx)", path);
-    return false;
+    return error_set(error, ERROR_INVALID,
+                     "every user may use '%s': take their rights away (chmod o-rwx)", path);
 }
 
 GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error)
@@ -37,10 +35,10 @@ GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error)
         g_ptr_array_add(secrets, g_bytes_new(line, (gsize)(last - line)));
     }
     if (fits && secrets->len > 0) return g_steal_pointer(&secrets);
-    g_set_error(error, PEER_CREDENTIALS_ERROR, 0,
-                "each of its lines must be a secret of %d bytes or more, and all together have no "
-                "more than %d (try: openssl rand -hex 32)",
-                PEER_SECRET_MIN, PEER_SECRET_MAX);
+    error_set(error, ERROR_INVALID,
+              "each of its lines must be a secret of %d bytes or more, and all together have no "
+              "more than %d (try: openssl rand -hex 32)",
+              PEER_SECRET_MIN, PEER_SECRET_MAX);
     return NULL;
 }
 
@@ -69,8 +67,7 @@ static bool read_secrets(struct peer_credentials *credentials, const struct peer
     gnutls_memset(text, 0, size);
     if (!whole) {
         g_clear_pointer(&credentials->secrets, g_ptr_array_unref);
-        g_set_error(error, PEER_CREDENTIALS_ERROR, 0,
-                    "its last line has no newline: it may be half written");
+        error_set(error, ERROR_INVALID, "its last line has no newline: it may be half written");
     }
     if (credentials->secrets != NULL) return true;
     g_prefix_error(error, "the cluster's secret in '%s': ", options->secret_file);

@@ -1,5 +1,6 @@
 #include "controlplane/peers/peer_stream.h"
 #include "base/address.h"
+#include "base/error.h"
 #include "controlplane/peers/peer_internal.h"
 
 #include <netdb.h>
@@ -8,7 +9,6 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#define PEER_STREAM_ERROR g_quark_from_static_string("brood-peer-stream")
 /* A lookup occupies a thread of libuv's pool; libraft needs the others for its files. */
 #define LOOKUPS_MAX 1
 #define LOG_MS 60000 /* between two lines about one kind of refusal */
@@ -446,13 +446,12 @@ static bool load(struct peer_stream *stream, const struct peer_options *options,
     if (stream->watch == NULL) return false;
     stream->self.proves = options->secret_file != NULL;
     if (is_guarded(stream)) return true;
-    if (!address_is_loopback(stream->address)) {
-        g_set_error(error, PEER_STREAM_ERROR, 0,
-                    "anyone who reaches %s could take part in the cluster: give all servers the "
-                    "same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca",
-                    stream->address);
-        return false;
-    }
+    if (!address_is_loopback(stream->address))
+        return error_set(
+            error, ERROR_FAILED,
+            "anyone who reaches %s could take part in the cluster: give all servers the "
+            "same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca",
+            stream->address);
     g_warning("no --peer-secret-file: every user of this machine can take part in the cluster");
     return true;
 }
@@ -477,7 +476,7 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
     stream->transport.connect = transport_connect;
     stream->transport.close = transport_close;
     if (strlen(address) >= PEER_ADDRESS_SIZE)
-        g_set_error(error, PEER_STREAM_ERROR, 0, "the address %s is too long", address);
+        error_set(error, ERROR_FAILED, "the address %s is too long", address);
     else if (load(stream, options, error)) return stream;
     peer_stream_free(stream);
     return NULL;

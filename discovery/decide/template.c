@@ -1,4 +1,5 @@
 #include "discovery/decide/template.h"
+#include "base/error.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
 
@@ -36,9 +37,7 @@ static bool refuse(const struct parser *parser, const char *place, const char *w
     unsigned line = 1;
     for (const char *at = parser->start; at < place; at++)
         line += *at == '\n';
-    g_set_error(parser->error, g_quark_from_static_string("brood-template"), 0, "line %u: %s", line,
-                why);
-    return false;
+    return error_set(parser->error, ERROR_INVALID, "line %u: %s", line, why);
 }
 
 static void clear_piece(void *data)

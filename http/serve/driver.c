@@ -1,5 +1,6 @@
 #include "http/serve/driver.h"
 
+#include "base/error.h"
 #include "http/serve/connections.h"
 #include "http/serve/tls_port.h"
 
@@ -217,8 +218,7 @@ static void wake(void *driver)
 
 static bool fail(GError **error, const char *reason)
 {
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "start the HTTP server: %s", reason);
-    return false;
+    return error_set(error, ERROR_FAILED, "start the HTTP server: %s", reason);
 }
 
 static bool start(struct http_driver *driver, uv_loop_t *loop, GError **error)

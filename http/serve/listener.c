@@ -1,4 +1,5 @@
 #include "http/serve/listener.h"
+#include "base/error.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -71,8 +72,7 @@ static int open_sockets(union endpoint *endpoint, int *fds, unsigned count)
 
 static bool fail(GError **error, const char *address, const char *reason, int code)
 {
-    g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED, "listen for HTTP on '%s': %s", address,
-                reason);
+    error_set(error, ERROR_FAILED, "listen for HTTP on '%s': %s", address, reason);
     errno = code;
     return false;
 }

@@ -224,14 +224,14 @@ static bool verify(const struct tls_credentials *by, const gnutls_datum_t *sent,
 {
     gnutls_x509_crt_t chain[TLS_CHAIN_MAX] = {NULL};
     if (count > TLS_CHAIN_MAX)
-        return tls_fail(error, "has sent more than %d certificates", TLS_CHAIN_MAX);
+        return error_set(error, ERROR_FAILED, "has sent more than %d certificates", TLS_CHAIN_MAX);
     bool good = true;
     for (unsigned i = 0; good && i < count; i++) {
         good = gnutls_x509_crt_init(&chain[i]) == 0 &&
                gnutls_x509_crt_import(chain[i], &sent[i], GNUTLS_X509_FMT_DER) == 0;
     }
     good = good ? tls_verify_chain(by->loaded, chain, count, identity, error)
-                : tls_fail(error, "has a certificate that cannot be read");
+                : error_set(error, ERROR_FAILED, "has a certificate that cannot be read");
     for (unsigned i = 0; i < count; i++)
         g_clear_pointer(&chain[i], gnutls_x509_crt_deinit);
     return good;
@@ -305,7 +305,7 @@ char *tls_port_use_own_key(struct tls_port *port, GError **error)
     if (code >= 0)
         code = gnutls_certificate_set_x509_key(port->own_key, &pair.certificate, 1, pair.key);
     if (code >= 0) return g_steal_pointer(&digest);
-    tls_fail(error, "make a key for the HTTP port: %s", gnutls_strerror(code));
+    error_set(error, ERROR_FAILED, "make a key for the HTTP port: %s", gnutls_strerror(code));
     return NULL;
 }
 

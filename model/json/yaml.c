@@ -1,4 +1,5 @@
 #include "model/json/yaml.h"
+#include "base/error.h"
 #include <math.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -21,8 +22,7 @@ struct reader {
 
 static cJSON *refuse(struct reader *reader, const yaml_node_t *node, const char *sentence)
 {
-    g_set_error(reader->error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, "line %zu: %s",
-                node->start_mark.line + 1, sentence);
+    error_set(reader->error, ERROR_INVALID, "line %zu: %s", node->start_mark.line + 1, sentence);
     return NULL;
 }
 
@@ -200,8 +200,8 @@ static bool check_events(const char *text, const struct reader *reader)
             event.data.scalar.tag != NULL)
             wrong = "tags are not understood here";
         if (wrong != NULL) {
-            g_set_error(reader->error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, "line %zu: %s",
-                        event.start_mark.line + 1, wrong);
+            error_set(reader->error, ERROR_INVALID, "line %zu: %s", event.start_mark.line + 1,
+                      wrong);
         }
         yaml_event_delete(&event);
     }
@@ -222,9 +222,8 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
     while (more) {
         yaml_document_t document;
         if (!yaml_parser_load(&parser, &document)) {
-            g_set_error(error, G_MARKUP_ERROR, G_MARKUP_ERROR_PARSE, "line %zu: %s",
-                        parser.problem_mark.line + 1,
-                        parser.problem == NULL ? "not YAML" : parser.problem);
+            error_set(error, ERROR_INVALID, "line %zu: %s", parser.problem_mark.line + 1,
+                      parser.problem == NULL ? "not YAML" : parser.problem);
             goto fail;
         }
         more = yaml_document_get_root_node(&document) != NULL;

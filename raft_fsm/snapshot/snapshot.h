@@ -37,9 +37,7 @@ struct snapshot_origin {
 void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin);
 
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that it is of a
- * newer format than this release understands (format.h). */
+ * newer format than this release understands (format.h, ERROR_TOO_NEW). */
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
-enum snapshot_error { SNAPSHOT_DAMAGED, SNAPSHOT_TOO_NEW };
-GQuark snapshot_error_quark(void);
 
 #endif

@@ -1,5 +1,6 @@
 #include "raft_fsm/snapshot/snapshot_file.h"
 
+#include "base/error.h"
 #include "base/hex.h"
 #include <gnutls/crypto.h>
 #include <string.h>
@@ -75,8 +76,7 @@ static bool refuse(GError **error, const char *format, ...)
     va_start(arguments, format);
     g_autofree char *why = g_strdup_vprintf(format, arguments);
     va_end(arguments);
-    g_set_error_literal(error, snapshot_error_quark(), 0, why);
-    return false;
+    return error_set(error, ERROR_INVALID, "%s", why);
 }
 
 /* Sets `*size` to the first line's. */

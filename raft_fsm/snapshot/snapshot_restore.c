@@ -1,4 +1,5 @@
 /* snapshot_restore.c — bytes → state. The bytes may be damaged, so everything is validated. */
+#include "base/error.h"
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
@@ -10,8 +11,6 @@
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
 #include <string.h>
-
-G_DEFINE_QUARK(brood_snapshot_error, snapshot_error)
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {
@@ -315,12 +314,8 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
     g_tree_remove_all(state->touched_places);
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;
-    if (fault == too_new) {
-        g_set_error_literal(error, snapshot_error_quark(), SNAPSHOT_TOO_NEW, too_new);
-    } else {
-        g_set_error(error, snapshot_error_quark(), SNAPSHOT_DAMAGED,
-                    "the snapshot is damaged at byte %zu: %s", at, fault);
-    }
+    if (fault == too_new) error_set(error, ERROR_TOO_NEW, "%s", too_new);
+    else error_set(error, ERROR_INVALID, "the snapshot is damaged at byte %zu: %s", at, fault);
     state_free(state);
     return NULL;
 }

@@ -1,4 +1,5 @@
 /* test_raft_node_alone.c — one raft node, in the test's own process. */
+#include "base/error.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_inspect.h"
@@ -174,7 +175,7 @@ START_TEST(a_directory_belongs_to_one_server)
     }
     ck_assert_ptr_null(open_alone(&loop, directory, 7, address, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "the term and the vote are lost"));
-    ck_assert(raft_node_is_damage(error));
+    ck_assert(error_is(error, ERROR_DAMAGED));
     g_clear_error(&error);
 
     unlink(mark);

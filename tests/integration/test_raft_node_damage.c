@@ -1,5 +1,6 @@
 /* test_raft_node_damage.c — every kind of damage to the files of a server alone is found, none is
  * changed for it, and what may pass is not taken for damage; a lost quorum. */
+#include "base/error.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
@@ -194,7 +195,7 @@ static void expect_damage(const char *word)
     g_autoptr(GError) error = NULL;
     g_autofree char *before = listing();
     ck_assert_ptr_null(open_node(&counts, &error));
-    ck_assert_msg(raft_node_is_damage(error), "%s", error->message);
+    ck_assert_msg(error_is(error, ERROR_DAMAGED), "%s", error->message);
     ck_assert_msg(strstr(error->message, word) != NULL, "%s", error->message);
     g_autofree char *after = listing();
     ck_assert_str_eq(after, before);
@@ -367,7 +368,7 @@ START_TEST(what_may_pass_is_no_damage)
     struct raft_node *node = open_node(&counts, &error);
     setrlimit(RLIMIT_NOFILE, &before);
     ck_assert_ptr_null(node);
-    ck_assert_msg(!raft_node_is_damage(error), "%s", error->message);
+    ck_assert_msg(!error_is(error, ERROR_DAMAGED), "%s", error->message);
 }
 END_TEST
 
@@ -400,7 +401,7 @@ START_TEST(a_recovered_server_is_the_only_one_and_has_all_that_its_log_held)
     ck_assert(raft_directory_write_mark(directory, &mark, &error));
     ck_assert_ptr_null(open_node(&counts, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "repeat `brood server recover"));
-    ck_assert(!raft_node_is_damage(error));
+    ck_assert(!error_is(error, ERROR_DAMAGED));
     g_clear_error(&error);
     for (int i = 0; i < 2; i++) {
         ck_assert_msg(raft_node_recover(directory, NULL, NULL, &error), "%s",

@@ -2,6 +2,7 @@
  * (output, HTTP), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
 #include "agent/stop_signal.h"
+#include "base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
 #include <signal.h>
@@ -273,11 +274,6 @@ static struct agent_node *node_of_link(struct warden_link *link)
     return (struct agent_node *)link;
 }
 
-GQuark warden_link_error_quark(void)
-{
-    return g_quark_from_static_string("warden-link-error");
-}
-
 bool warden_is_gone(int socket)
 {
     (void)socket;
@@ -304,10 +300,7 @@ void warden_link_close(struct warden_link *link)
 static bool tell(struct warden_link *link, const void *message, size_t size, GError **error)
 {
     struct agent_node *node = node_of_link(link);
-    if (!node->warden.alive) {
-        g_set_error_literal(error, WARDEN_LINK_ERROR, WARDEN_LINK_ERROR_LOST, "the warden is gone");
-        return false;
-    }
+    if (!node->warden.alive) return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
     kernel_tell_warden(node->kernel, message, size);
     return true;
 }

@@ -1,6 +1,7 @@
 /* fake_store.c — agent/store/store.h over a simulated disk. */
 #include "agent/decide/formats/end_mark.h"
 #include "agent/store/store.h"
+#include "base/error.h"
 #include "model/limits.h"
 #include "tests/simulation/node.h"
 #include <string.h>
@@ -54,8 +55,7 @@ static bool may_write(struct store *store, size_t size, GError **error)
         disk->used += size;
         return true;
     }
-    g_set_error_literal(error, G_FILE_ERROR, G_FILE_ERROR_NOSPC, "no space is left");
-    return false;
+    return error_set(error, ERROR_NO_SPACE, "no space is left");
 }
 
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,

@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "base/compare.h"
+#include "base/error.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/spec/signals.h"
@@ -9,8 +10,6 @@
 
 #define ENDED_EPOCHS_MAX 16384u
 #define UNHEALTHY_STOP_MS 30000
-
-G_DEFINE_QUARK(brood_supervisor, supervisor_error)
 
 void supervisor_effects_open(struct supervisor_effects *effects)
 {
@@ -203,16 +202,14 @@ static struct child *add_child(struct supervisor *supervisor, const char *name)
     return child;
 }
 
-bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
-                       const char *why)
+bool supervisor_refuse(GError **error, enum error_code code, const char *name, const char *why)
 {
-    g_set_error(error, SUPERVISOR_ERROR, (gint)code, "child '%s': %s", name, why);
-    return false;
+    return error_set(error, code, "child '%s': %s", name, why);
 }
 
 bool supervisor_stale(GError **error, const char *name, const char *why)
 {
-    return supervisor_refuse(error, SUPERVISOR_ERROR_STALE, name, why);
+    return supervisor_refuse(error, ERROR_STALE, name, why);
 }
 
 /* ---------------------------------------------------------------- assignments */
@@ -310,14 +307,11 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
 {
     const Brood__ChildSpec *spec = assignment->spec;
     if (spec == NULL || spec->name == NULL || !name_is_valid(spec->name))
-        return supervisor_refuse(error, SUPERVISOR_ERROR_INVALID, "?",
-                                 "an assignment without a name");
+        return supervisor_refuse(error, ERROR_INVALID, "?", "an assignment without a name");
     if (assignment->epoch == 0)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_INVALID, spec->name,
-                                 "an assignment without epoch");
+        return supervisor_refuse(error, ERROR_INVALID, spec->name, "an assignment without epoch");
     if (spec->n_command == 0 && assignment->want == BROOD__ASSIGNMENT__WANT__UP)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_INVALID, spec->name,
-                                 "a spec without command");
+        return supervisor_refuse(error, ERROR_INVALID, spec->name, "a spec without command");
     return true;
 }
 
@@ -360,15 +354,13 @@ static bool step_disown(struct supervisor *supervisor, const struct supervisor_e
                         GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
-    if (child == NULL)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "not known");
+    if (child == NULL) return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not known");
     if (child->next != NULL && event->epoch == child->next->epoch) {
         g_clear_pointer(&child->next, message_free);
         return true;
     }
     if (event->epoch != child->live_epoch)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name,
-                                 "another epoch is known");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "another epoch is known");
     child->unwanted = true;
     supervisor_enter(supervisor, child, LIFE_DISOWNED);
     return true;
@@ -384,7 +376,7 @@ static bool step_acknowledged(struct supervisor *supervisor, const struct superv
         return true;
     }
     if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "has not ended");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "has not ended");
     supervisor_enter(supervisor, child, LIFE_ACKNOWLEDGED);
     return true;
 }
@@ -533,7 +525,7 @@ static bool step_process(struct supervisor *supervisor, const struct supervisor_
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || !child_state_is_alive(child->state) || !is_same(child, event))
-        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "no such process");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "no such process");
     switch (event->kind) {
     case EVENT_STARTED: return step_started(supervisor, child, event, error);
     case EVENT_NOT_STARTED: return step_not_started(supervisor, child, event, error);

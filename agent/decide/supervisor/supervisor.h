@@ -97,14 +97,6 @@ struct supervisor_effects {
 void supervisor_effects_open(struct supervisor_effects *effects);
 void supervisor_effects_close(struct supervisor_effects *effects);
 
-#define SUPERVISOR_ERROR supervisor_error_quark()
-GQuark supervisor_error_quark(void);
-enum supervisor_error {
-    SUPERVISOR_ERROR_NOT_FOUND, /* no such child, or another process of it */
-    SUPERVISOR_ERROR_STALE,     /* an epoch or index lower than one seen */
-    SUPERVISOR_ERROR_INVALID,   /* an assignment without name, epoch or command */
-};
-
 struct supervisor;
 struct supervisor *supervisor_new(void);
 void supervisor_free(struct supervisor *supervisor);
@@ -117,7 +109,10 @@ bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *
 /* Takes one event at `now_ms` (never less than before) and appends to `effects` what must be done,
  * in order.
  * ownership  borrows `event`; names in `effects` belong to `supervisor` until its next step
- * errors     SUPERVISOR_ERROR_*: nothing has changed */
+ * errors     nothing has changed then
+ *            ERROR_NOT_FOUND  no such child, or another process of it
+ *            ERROR_STALE      an epoch or index lower than one seen
+ *            ERROR_INVALID    an assignment without name, epoch or command */
 bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wall_ms,
                      const struct supervisor_event *event, struct supervisor_effects *effects,
                      GError **error);

@@ -2,6 +2,7 @@
  * and its next process, elsewhere or here, is given it once that is ready. The control plane keeps
  * the state in between. */
 #include "agent/decide/supervisor/supervisor_internal.h"
+#include "base/error.h"
 #include "base/message.h"
 #include <string.h>
 
@@ -101,7 +102,7 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || child->live_epoch != event->epoch || child->state == CHILD_DISOWNED)
-        return supervisor_refuse(error, SUPERVISOR_ERROR_NOT_FOUND, event->name, "not known");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not known");
     Brood__HandoffAnswer nothing = BROOD__HANDOFF_ANSWER__INIT;
     nothing.reason = (char *)"the older one was not running";
     child->conflict = true;

@@ -5,6 +5,7 @@
 
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/decide/supervisor/supervisor_child.h"
+#include "base/error.h"
 
 /* The newest epoch that is over here. */
 struct ended_epoch {
@@ -36,8 +37,7 @@ void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 /* Both set `error` and return false. */
 bool supervisor_stale(GError **error, const char *name, const char *why);
-bool supervisor_refuse(GError **error, enum supervisor_error code, const char *name,
-                       const char *why);
+bool supervisor_refuse(GError **error, enum error_code code, const char *name, const char *why);
 
 /* supervisor_questions.c: each chooses the event to look up in the table. */
 enum life_event supervisor_ask_start(const struct supervisor *supervisor,

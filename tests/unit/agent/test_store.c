@@ -1,5 +1,6 @@
 #include "agent/disk_thread.h"
 #include "agent/store/store.h"
+#include "base/error.h"
 #include "base/folder.h"
 #include "model/limits.h"
 #include "tests/unit/agent/scenario.h"
@@ -416,7 +417,7 @@ START_TEST(no_write_begins_while_another_one_hangs)
     ck_assert_int_eq(mkfifo(path, 0600), 0);
     ck_assert(!store_save_servers(store, "a:1", "b:1", NULL));
     ck_assert(!store_forget(store, "web", &error));
-    ck_assert_int_eq(error->code, G_FILE_ERROR_AGAIN);
+    ck_assert(error_is(error, ERROR_AGAIN));
     int reader = open(path, O_RDONLY | O_CLOEXEC);
     while (!store_forget(store, "other", NULL))
         g_usleep(1000);

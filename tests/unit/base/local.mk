@@ -6,6 +6,7 @@ tests_unit_base_test_base_SOURCES = \
 	tests/unit/base/test_address.c \
 	tests/unit/base/test_deadline.c \
 	tests/unit/base/test_delta.c \
+	tests/unit/base/test_error.c \
 	tests/unit/base/test_folder.c \
 	tests/unit/base/test_hash.c \
 	tests/unit/base/test_heap_trim.c \

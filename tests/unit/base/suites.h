@@ -7,6 +7,7 @@
 TCase *address_tests(void);
 TCase *deadline_tests(void);
 TCase *delta_tests(void);
+TCase *error_tests(void);
 TCase *folder_tests(void);
 TCase *hash_tests(void);
 TCase *heap_trim_tests(void);

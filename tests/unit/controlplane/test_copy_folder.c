@@ -1,4 +1,5 @@
 /* test_copy_folder.c — which copies of the state stay, and which go. */
+#include "base/error.h"
 #include "controlplane/backup_files.h"
 
 #include <check.h>
@@ -72,7 +73,7 @@ START_TEST(a_folder_that_is_missing_is_not_made)
     uint64_t at_ms = 0;
     ck_assert_int_eq(g_rmdir(folder), 0);
     ck_assert(!copy_folder_newest(folder, &at_ms, &error));
-    ck_assert(g_error_matches(error, G_FILE_ERROR, G_FILE_ERROR_NOENT));
+    ck_assert(error_is(error, ERROR_NOT_FOUND));
     ck_assert(!g_file_test(folder, G_FILE_TEST_EXISTS));
 }
 END_TEST

@@ -1,4 +1,5 @@
 /* The servers of the control plane: who is taken in, and that no id is used twice. */
+#include "base/error.h"
 #include "raft_fsm/format.h"
 #include "tests/unit/raft_fsm/build.h"
 
@@ -253,7 +254,7 @@ START_TEST(a_snapshot_of_a_newer_format_is_refused)
     apply_code(state, use_format(STATE_FORMAT + 1));
     g_autoptr(GByteArray) bytes = bytes_of(state);
     ck_assert_ptr_null(snapshot_restore(bytes->data, bytes->len, &error));
-    ck_assert_msg(error->code == SNAPSHOT_TOO_NEW, "%s", error->message);
+    ck_assert_msg(error_is(error, ERROR_TOO_NEW), "%s", error->message);
     state_free(state);
 }
 END_TEST

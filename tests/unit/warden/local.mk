@@ -15,6 +15,6 @@ tests_unit_warden_test_warden_stops_LDADD = $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/warden/test_warden_link
 tests_unit_warden_test_warden_link_SOURCES = \
-	tests/unit/warden/test_warden_link.c agent/warden_link.c warden/request_check.c
+	tests/unit/warden/test_warden_link.c base/error.c agent/warden_link.c warden/request_check.c
 tests_unit_warden_test_warden_link_LDADD = $(CHECK_LIBS) $(UV_LIBS) $(GLIB_LIBS)
 endif

@@ -1,5 +1,6 @@
 /* The agent's end of the socket; the test is the warden. */
 #include "agent/warden_link.h"
+#include "base/error.h"
 #include "warden/request_check.h"
 #include <check.h>
 #include <errno.h>
@@ -226,7 +227,7 @@ START_TEST(each_message_reaches_its_hook)
     }
     GError *error = NULL;
     ck_assert(!warden_link_lease(test.link, 1, 2, &error));
-    ck_assert_int_eq(error->code, WARDEN_LINK_ERROR_LOST);
+    ck_assert(error_is(error, ERROR_DISCONNECTED));
     g_error_free(error);
 }
 END_TEST
@@ -361,7 +362,7 @@ START_TEST(what_is_too_large_is_refused)
     g_autofree char *large = g_strnfill(WARDEN_MESSAGE_SIZE_MAX, 'x');
     start.arguments = (char *[]){arguments[0], large, NULL};
     ck_assert(!warden_link_start(test.link, &start, &error));
-    ck_assert_int_eq(error->code, WARDEN_LINK_ERROR_TOO_LARGE);
+    ck_assert(error_is(error, ERROR_TOO_LARGE));
     g_clear_error(&error);
     start = example;
     char *many[LIMIT_EXEC_STRINGS + 2] = {NULL};
@@ -446,7 +447,7 @@ START_TEST(only_the_socket_of_a_warden_is_taken)
     g_clear_error(&error);
     int file = open("/dev/null", O_RDONLY | O_CLOEXEC);
     ck_assert_ptr_null(warden_link_open(&test.loop, file, &hooks, &error));
-    ck_assert_int_eq(error->code, WARDEN_LINK_ERROR_OPEN);
+    ck_assert(error_is(error, ERROR_FAILED));
     g_clear_error(&error);
     ck_assert_int_eq(fcntl(file, F_GETFD), -1); /* taken over all the same */
     warden_link_close(NULL);
