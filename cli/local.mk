@@ -3,14 +3,14 @@ noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
 	cli/command.c cli/command.h \
-	cli/config_file.c cli/config_file.h \
+	cli/options/config_file.c cli/options/config_file.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
 	cli/libexec.c cli/libexec.h \
 	cli/node_join.c cli/node_join.h \
 	cli/pages.c cli/pages.h \
 	cli/secret_input.c cli/secret_input.h \
-	cli/spec_options.c cli/spec_options.h \
+	cli/options/spec_options.c cli/options/spec_options.h \
 	cli/status.c cli/status.h \
 	cli/token_lookup.c cli/token_lookup.h \
 	cli/commands/api.c \

@@ -1,7 +1,7 @@
 /* run: one child from the command line. */
 #include "cli/command.h"
+#include "cli/options/spec_options.h"
 #include "cli/output/show.h"
-#include "cli/spec_options.h"
 #include "cli/wait/job.h"
 #include "cli/wait/wait.h"
 #include <stdio.h>

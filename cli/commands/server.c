@@ -1,6 +1,6 @@
 /* server.c — `brood server`: its flags. The program is server/server_main.c. */
 #include "cli/command.h"
-#include "cli/config_file.h"
+#include "cli/options/config_file.h"
 #include "cli/secret_input.h"
 #include "server/server_main.h"
 #include <signal.h>

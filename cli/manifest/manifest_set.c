@@ -2,8 +2,8 @@
 #include "cli/command.h"
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/manifest_vars.h"
+#include "cli/options/spec_options.h"
 #include "cli/secret_input.h"
-#include "cli/spec_options.h"
 #include "model/manifest/manifest.h"
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "cli/config_file.h"
+#include "cli/options/config_file.h"
 #include "tests/unit/cli/suites.h"
 
 static char *merge(const char *text, int argc, const char **argv)

@@ -1,5 +1,5 @@
 /* The options that describe a child. */
-#include "cli/spec_options.h"
+#include "cli/options/spec_options.h"
 #include "tests/unit/cli/suites.h"
 
 START_TEST(pairs_and_ports_of_options_are_read)

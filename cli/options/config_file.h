@@ -1,6 +1,6 @@
 /* config_file.h — the file that --config names: options as lines `name = value`. */
-#ifndef BROOD_CLI_CONFIG_FILE_H
-#define BROOD_CLI_CONFIG_FILE_H
+#ifndef BROOD_CLI_OPTIONS_CONFIG_FILE_H
+#define BROOD_CLI_OPTIONS_CONFIG_FILE_H
 
 #include <glib.h>
 #include <stdbool.h>

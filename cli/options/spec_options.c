@@ -1,4 +1,4 @@
-#include "cli/spec_options.h"
+#include "cli/options/spec_options.h"
 #include "cli/command.h"
 #include "cli/secret_input.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 /* spec_options.h — the options of `brood run` that describe a child. */
-#ifndef BROOD_CLI_SPEC_OPTIONS_H
-#define BROOD_CLI_SPEC_OPTIONS_H
+#ifndef BROOD_CLI_OPTIONS_SPEC_OPTIONS_H
+#define BROOD_CLI_OPTIONS_SPEC_OPTIONS_H
 
 #include <cjson/cJSON.h>
 #include <glib.h>
