@@ -1,100 +1,88 @@
-/* command.h — what every subcommand shares: its options, its messages, its exit code. */
+/* command.h — a subcommand as a row, and what all subcommands share: the global options, error
+ * messages and the exit code. Main thread only.
+ *
+ * main.c finds the row, parses and converts the options, checks the number of arguments, opens the
+ * API and calls `run`. The help, the man pages and shell completion read the same row. */
 #ifndef BROOD_CLI_COMMAND_H
 #define BROOD_CLI_COMMAND_H
 
+#include "cli/api.h"
 #include "cli/exit_code.h"
-#include <cjson/cJSON.h>
-#include <glib.h>
-#include <stdbool.h>
-#include <stdint.h>
+#include "cli/options/options.h"
 
-/* argv[0] is the subcommand's own name. */
-typedef int command_function(int argc, char **argv);
-
-/* One command of the program; `commands` ends with one without a name. */
-struct command {
-    const char *name; /* "ps"; "server check" is one of two words */
-    command_function *run;
-    const char *summary; /* NULL: hidden */
+/* One run of a command. Everything is borrowed until `run` returns. */
+struct invocation {
+    const struct command *command;
+    const char *name; /* as the user wrote it: the command's name or its alias */
+    char **arguments; /* the words that are not options; NULL-terminated */
+    int count;
+    char **rest;     /* what follows the first "--", NULL-terminated; NULL if there is no "--" */
+    struct api *api; /* with API_OPEN; else NULL */
 };
-extern const struct command commands[];
-/* argv[0…] begins with its name, and `*words` is how many that has; NULL: there is none. */
-const struct command *command_find(char *const *argv, int *words);
 
-command_function server_command, server_check_command, server_recover_command;
-command_function agent_command, agent_worker_command, dev_command;
-command_function run_command, apply_command, list_command, show_command, logs_command;
-command_function diff_command, history_command, rollback_command, deployments_command;
-command_function deployments_watch_command, deployments_pause_command, deployments_resume_command,
-    deployments_abort_command;
-command_function start_command, stop_command, restart_command, move_command, remove_command;
-command_function signal_command, reload_command, whereis_command, call_command, send_command;
-command_function dns_command, template_command;
-command_function register_command, unregister_command, rebalance_command;
-command_function status_command, export_command, import_command;
-command_function push_command, blobs_command, blobs_remove_command;
-command_function secret_command, secret_set_command, secret_remove_command, secret_key_command;
-command_function nodes_command, nodes_set_command, nodes_remove_command, drain_command,
-    undrain_command;
-command_function events_command, cluster_command, supervisors_command, groups_command, api_command;
-command_function snapshot_command, snapshot_save_command, snapshot_inspect_command,
-    snapshot_restore_command;
-command_function tls_command, tls_ca_command, tls_cert_command;
-command_function token_list_command, token_create_command, token_join_command, token_revoke_command,
-    token_self_command, token_bootstrap_command, token_generate_command;
-command_function node_revoke_command, server_recover_token_command;
-command_function manual_command, complete_command;
+enum command_api {
+    API_OPEN,      /* has the global options, and is given an open API */
+    API_ON_DEMAND, /* has the global options, and opens the API itself if it needs it */
+    API_NONE,      /* has no global options */
+};
+
+#define UNLIMITED G_MAXINT
+
+struct command {
+    const char *name;        /* one or two words: "ps", "server check" */
+    const char *alias;       /* another name, which no list shows; may be NULL */
+    const char *summary;     /* its line in `brood --help`; NULL: hidden */
+    const char *usage;       /* what follows the name: "NODE [OPTION...]" */
+    const char *description; /* lines that begin with a space are examples */
+    struct {
+        int min, max;
+    } arguments;
+    const struct cli_option *options[2]; /* up to two tables */
+    enum command_api api;
+    bool has_rest;        /* accepts "--" and words after it */
+    bool has_markdown;    /* accepts -o markdown */
+    bool has_config_file; /* accepts --config; see config_file.h */
+    bool is_unparsed;     /* all words are arguments, even those that look like options */
+    int (*run)(const struct invocation *call); /* returns the exit code */
+};
+
+#define COMMAND(row) extern const struct command row;
+#include "cli/command_list.h"
+#undef COMMAND
+
+/* The rows of command_list.h in their order, followed by NULL. Defined in main.c, as is the next.
+ */
+extern const struct command *const commands[];
+/* Sets `call->command` and `call->name` from the first words of `argv`, which is NULL-terminated.
+ * Returns the number of words in the name, or 0 if there is no such command. */
+int command_find(char *const *argv, struct invocation *call);
+
+/* The command's own options as one table, for g_free. */
+struct cli_option *command_options(const struct command *command);
+/* The table of the global options; NULL for a command that has none. */
+const struct cli_option *command_global_options(const struct command *command);
 
 enum output_format { OUTPUT_TABLE, OUTPUT_WIDE, OUTPUT_JSON, OUTPUT_NAME };
 
-/* What every client command takes besides its own options. */
+/* Set by the options before the subcommand's name; those after it override them. */
 struct global_options {
     char *server; /* URL[,URL] */
     enum output_format output;
     char *cacert, *cert, *key, *token, *token_file; /* NULL: not given */
     bool markdown; /* -o markdown: OUTPUT_TABLE in another notation */
 };
-/* Set by the options before the subcommand's name; those after it override them. */
 extern struct global_options global_options;
+extern const struct cli_option global_option_table[];
 
-/* A subcommand's command line. */
-struct command_line {
-    const char *usage;           /* "NAME [OPTION…]", after "brood COMMAND" */
-    const char *summary;         /* what it does, and an example */
-    const GOptionEntry *options; /* its own; G_OPTION_ARG_FILENAME for texts, which are then taken
-                                    as they are; may be NULL */
-    bool plain;                  /* without --server and -o */
-    bool has_markdown;           /* takes -o markdown */
-    int arguments_min, arguments_max; /* that are not options; -1: no limit */
-    bool has_rest;                    /* takes what follows "--" */
-    bool has_goal;                    /* its flag --wait may be --wait=running or =completed */
-    /* Set by command_line_parse: */
-    bool until_running, until_completed; /* neither: --wait has no value */
-    char **arguments;                    /* NULL-terminated; borrowed from argv */
-    int count;
-    char **rest; /* what follows the first "--", NULL-terminated; NULL when there is none */
-};
-
-/* Takes the options out of argv. Returns true to go on; else `*exit_code` says how to end: --help
- * was printed, or a sentence about what is wrong. */
-bool command_line_parse(struct command_line *line, int argc, char **argv, int *exit_code);
-
-/* What --help does; by default it prints the help. To learn a command's options, the man pages and
- * the completion replace it and run the command with --help. */
-typedef void command_help_function(const char *name, const struct command_line *line);
-extern command_help_function *command_help;
-
-/* The options of every command that is not `plain`. */
-extern const GOptionEntry global_entries[];
-/* The place of the first word of argv[1...] that is neither a global option nor its value. */
+/* The index of the first word of argv[1…] that is neither a global option nor its value. */
 int global_options_end(int argc, char *const *argv);
-/* The global options alone, up to the first word that is not one; returns its place in argv, or -1
- * with `*exit_code` set. */
-int global_options_parse(int argc, char **argv, const char *help, int *exit_code);
+/* Parses argv[1…end), as options_parse does, but leaves `argv` unchanged. */
+enum options_result global_options_parse(int end, char *const *argv, GError **error);
 
-/* "brood: …" on stderr; returns `exit_code`. */
-int command_fail(enum exit_code exit_code, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+/* Prints "brood: …" on stderr; returns `exit_code`. */
+int command_fail(enum exit_code exit_code, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* Prints the command's usage line in that way; returns EXIT_USAGE. */
+int command_fail_usage(const struct invocation *call);
 
 /* Keeps a copy of the problem document behind the next command_fail. */
 void command_note_problem(const cJSON *problem);
@@ -104,16 +92,6 @@ int command_finish(int exit_code);
 
 /* Is the output for people, that is, a table? */
 bool output_is_for_people(void);
-
-/* Two lists of options as one, for g_free. */
-GOptionEntry *options_join(const GOptionEntry *first, const GOptionEntry *second);
-
-/* Reads the text of an option that is a whole number; on failure says so. NULL leaves `*number`. */
-bool option_number(const char *option, const char *text, uint64_t *number);
-/* Reads the text of an option that is a duration; on failure says what is wrong and returns false.
- * NULL leaves `*ms`. */
-bool option_duration(const char *option, const char *text, int64_t *ms);
-bool option_size(const char *option, const char *text, uint64_t *bytes);
 
 /* Reads standard input to its end, or until it has more than `size_max` bytes. The caller checks
  * the length and ferror(stdin). */

@@ -2,15 +2,13 @@
 noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
-	cli/command.c cli/command.h \
-	cli/options/config_file.c cli/options/config_file.h \
+	cli/command.c cli/command.h cli/command_list.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
 	cli/libexec.c cli/libexec.h \
 	cli/node_join.c cli/node_join.h \
 	cli/pages.c cli/pages.h \
 	cli/secret_input.c cli/secret_input.h \
-	cli/options/spec_options.c cli/options/spec_options.h \
 	cli/status.c cli/status.h \
 	cli/token_lookup.c cli/token_lookup.h \
 	cli/commands/api.c \
@@ -42,6 +40,11 @@ cli_libcli_a_SOURCES = \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_vars.c cli/manifest/manifest_vars.h \
 	cli/manifest/plan_text.c cli/manifest/plan_text.h \
+	cli/options/config_file.c cli/options/config_file.h \
+	cli/options/field_options.c cli/options/field_options.h \
+	cli/options/options.c cli/options/options.h \
+	cli/options/spec_options.c cli/options/spec_options.h \
+	cli/output/columns.c cli/output/columns.h \
 	cli/output/human.c cli/output/human.h \
 	cli/output/show.c cli/output/show.h \
 	cli/output/table.c cli/output/table.h \
@@ -66,7 +69,7 @@ brood_SOURCES = cli/main.c \
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
 
-# The program says itself what its man pages have, and what a shell may complete.
+# The program generates its man pages and its completions from the table of commands.
 manualdir = $(mandir)/man1
 MANUAL = cli/manual
 all-local: $(MANUAL)/brood.1

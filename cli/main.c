@@ -1,177 +1,178 @@
-/* brood — the one program: servers, agents, and the commands that talk to them. */
+/* brood — the one program: servers, agents, and the commands that talk to them. This file finds a
+ * command's row, parses its command line and runs it. */
 #include "config.h"
 
 #include "base/log.h"
 #include "cli/command.h"
+#include "cli/options/config_file.h"
 #include "model/nearest.h"
 #include <stdio.h>
 #include <string.h>
 
-const struct command commands[] = {
-    {"run", run_command, "Run a command as a supervised child"},
-    {"apply", apply_command, "Create and update children from manifests"},
-    {"diff", diff_command, "Compare manifests with the cluster, or two generations"},
-    {"deployments", deployments_command, "List the deployments, or show one"},
-    {"deployments watch", deployments_watch_command, "Follow a rollout to its end"},
-    {"deployments pause", deployments_pause_command, "Pause a rollout"},
-    {"deployments resume", deployments_resume_command, "Resume a paused rollout"},
-    {"deployments abort", deployments_abort_command, "End a rollout where it is"},
-    {"rollback", rollback_command, "Take a deployment back"},
-    {"history", history_command, "List the generations of a child's spec"},
-    {"export", export_command, "Print supervisors and children as manifests"},
-    {"import", import_command, "Convert systemd units, compose files and others to manifests"},
-    {"push", push_command, "Store a program or an archive in the cluster"},
-    {"blobs", blobs_command, "List the files that were pushed"},
-    {"blobs rm", blobs_remove_command, "Remove pushed files that no spec names"},
-    {"status", status_command, "Check the cluster's health"},
-    {"ps", list_command, "List the children, problems first"},
-    {"show", show_command, "Show a child's status, spec and events"},
-    {"logs", logs_command, "Print a child's output"},
-    {"start", start_command, "Start stopped children"},
-    {"stop", stop_command, "Stop children"},
-    {"restart", restart_command, "Restart children"},
-    {"reload", reload_command, "Make a child read its configuration again"},
-    {"move", move_command, "Move a child to another node"},
-    {"rm", remove_command, "Stop and remove children"},
-    {"signal", signal_command, "Send a signal to a child"},
-    {"call", call_command, "Call a child or a group and print the replies"},
-    {"send", send_command, "Send a message to a child or a group"},
-    {"secret", secret_command, "List a child's secrets, without their values"},
-    {"secret set", secret_set_command, "Set a child's secret from standard input"},
-    {"secret rm", secret_remove_command, "Remove a child's secret"},
-    {"secret key", secret_key_command, "Make a key that seals secrets on disk"},
-    {"whereis", whereis_command, "Look up the node, address and ports of a name"},
-    {"dns", dns_command, "Serve names and groups by DNS"},
-    {"template", template_command, "Keep a file up to date with the members of groups"},
-    {"register", register_command, "Register a name for an external service"},
-    {"unregister", unregister_command, "Remove a registered name"},
-    {"rebalance", rebalance_command, "Spread children evenly across the nodes"},
-    {"supervisors", supervisors_command, "List the supervisors"},
-    {"groups", groups_command, "List, join or leave groups"},
-    {"nodes", nodes_command, "List the nodes"},
-    {"nodes set", nodes_set_command, "Change the labels or the weight of a node"},
-    {"nodes rm", nodes_remove_command, "Remove a node that is permanently gone"},
-    {"nodes revoke", node_revoke_command, "Revoke a node's token and certificates"},
-    {"node revoke", node_revoke_command, NULL},
-    {"drain", drain_command, "Move all children off a node"},
-    {"undrain", undrain_command, "Allow children on a drained node again"},
-    {"events", events_command, "Print cluster events"},
-    {"cluster", cluster_command, "List, add, remove or replace servers"},
-    {"snapshot", snapshot_command, "Back up and restore the cluster's state"},
-    {"snapshot save", snapshot_save_command, "Save the cluster's state to a file"},
-    {"snapshot inspect", snapshot_inspect_command, "Verify and summarise a snapshot file"},
-    {"snapshot restore", snapshot_restore_command,
-     "Create a server's data directory from a snapshot"},
-    {"tls", tls_command, "Create the certificates of a cluster"},
-    {"tls ca", tls_ca_command, "Create a certificate authority"},
-    {"tls cert", tls_cert_command, "Create a server's, an agent's or a client's certificate"},
-    {"token", token_list_command, "List the API tokens"},
-    {"token list", token_list_command, NULL},
-    {"token create", token_create_command, "Create a token for a person or a pipeline"},
-    {"token join", token_join_command, "Create a token with which one node joins"},
-    {"token revoke", token_revoke_command, "Revoke a token"},
-    {"token self", token_self_command, "Show the token in use and its rights"},
-    {"token bootstrap", token_bootstrap_command, "Create a cluster's first admin token"},
-    {"token generate", token_generate_command, "Make a secret for --admin-token-file"},
-    {"api", api_command, "Send any request to the REST API"},
-    {"dev", dev_command, "Run a development cluster on this machine"},
-    {"server", server_command, "Run a control plane server"},
-    {"server check", server_check_command, "Check a stopped server's data directory"},
-    {"server recover", server_recover_command, "Recover from the permanent loss of quorum"},
-    {"server recover-token", server_recover_token_command,
-     "Create an admin token when all are lost"},
-    {"agent", agent_command, "Run children on this machine"},
-    {"agent-worker", agent_worker_command, NULL},
-    {"manual", manual_command, NULL},     /* for the build: writes the man pages */
-    {"complete", complete_command, NULL}, /* for shells: what could come next */
-    {NULL, NULL, NULL},
+const struct command *const commands[] = {
+#define COMMAND(row) &row,
+#include "cli/command_list.h"
+#undef COMMAND
+    NULL,
 };
 
-static char *help_text(void)
+/* ---------------------------------------------------------------- finding the command */
+
+static bool find_by_name(const char *name, struct invocation *call)
 {
-    GString *text =
-        g_string_new("Usage: brood [OPTION...] COMMAND [ARGUMENT...]\n\n"
-                     "A distributed supervisor: processes with names, kept running.\n\n");
-    for (const struct command *command = commands; command->name != NULL; command++) {
-        if (command->summary == NULL) continue;
-        g_string_append_printf(text, "  %-20s %s\n", command->name, command->summary);
+    for (size_t i = 0; commands[i] != NULL; i++) {
+        bool is_alias = g_strcmp0(commands[i]->alias, name) == 0;
+        if (!is_alias && strcmp(commands[i]->name, name) != 0) continue;
+        call->command = commands[i];
+        call->name = is_alias ? commands[i]->alias : commands[i]->name;
+        return true;
     }
-    g_string_append(text,
-                    "\nOptions for all commands that contact a server:\n"
-                    "  -s, --server URL[,URL]   Servers to try in turn\n"
-                    "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
-                    "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
-                    "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
-                    "      --token TOKEN        API token; safer: $BROOD_TOKEN\n"
-                    "      --token-file FILE    ($BROOD_TOKEN_FILE, or ~/.config/brood/token)\n"
-                    "  -o, --output FORMAT      table (default), wide, json or name\n"
-                    "  -h, --help               Help on a command: brood COMMAND --help\n"
-                    "      --version            Print the version\n");
-    g_string_append(text, "\nExit codes ('run --attach' exits with the job's own):\n");
-    for (enum exit_code code = 0; code < EXIT_CODES; code++)
-        g_string_append_printf(text, "  %2u  %s\n", code, exit_code_meaning(code));
-    return g_string_free(text, FALSE);
+    return false;
 }
 
-static const struct command *command_named(const char *name)
+int command_find(char *const *argv, struct invocation *call)
 {
-    const struct command *command = commands;
-    while (command->name != NULL && strcmp(command->name, name) != 0)
-        command++;
-    return command->name == NULL ? NULL : command;
-}
-
-const struct command *command_find(char *const *argv, int *words)
-{
-    *words = 2;
     g_autofree char *pair = argv[1] == NULL ? NULL : g_strconcat(argv[0], " ", argv[1], NULL);
-    const struct command *command = pair == NULL ? NULL : command_named(pair);
-    if (command != NULL) return command;
-    *words = 1;
-    return command_named(argv[0]);
+    if (pair != NULL && find_by_name(pair, call)) return 2;
+    return find_by_name(argv[0], call) ? 1 : 0;
 }
 
-static int refuse_unknown(const char *word)
+static int fail_unknown(const char *word)
 {
     struct nearest nearest = {.word = word};
-    for (const struct command *command = commands; command->name != NULL; command++)
-        if (command->summary != NULL) nearest_consider(&nearest, command->name);
+    for (size_t i = 0; commands[i] != NULL; i++)
+        if (commands[i]->summary != NULL) nearest_consider(&nearest, commands[i]->name);
     if (nearest.known == NULL)
         return command_fail(EXIT_USAGE, "there is no command '%s'; see brood --help", word);
     return command_fail(EXIT_USAGE, "there is no command '%s'; did you mean '%s'? See brood --help",
                         word, nearest.known);
 }
 
-static int run(int argc, char **argv)
+/* ---------------------------------------------------------------- help */
+
+/* Returns `exit_code`; anything but EXIT_DONE sends the text to stderr. */
+static int print_overview(enum exit_code exit_code)
 {
-    int words;
-    const struct command *command = command_find(argv, &words);
-    if (command == NULL) return refuse_unknown(argv[0]);
-    argv[words - 1] = (char *)command->name;
-    return command_finish(command->run(argc - words + 1, argv + words - 1));
+    FILE *out = exit_code == EXIT_DONE ? stdout : stderr;
+    fputs("Usage: brood [OPTION...] COMMAND [ARGUMENT...]\n\n"
+          "A distributed supervisor: processes with names, kept running.\n\n",
+          out);
+    for (size_t i = 0; commands[i] != NULL; i++)
+        if (commands[i]->summary != NULL)
+            fprintf(out, "  %-20s %s\n", commands[i]->name, commands[i]->summary);
+    fputs("\nOptions for all commands that contact a server:\n"
+          "  -s, --server URL[,URL]   Servers to try in turn\n"
+          "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
+          "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
+          "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
+          "      --token TOKEN        API token; safer: $BROOD_TOKEN\n"
+          "      --token-file FILE    ($BROOD_TOKEN_FILE, or ~/.config/brood/token)\n"
+          "  -o, --output FORMAT      table (default), wide, json or name\n"
+          "  -h, --help               Help on a command: brood COMMAND --help\n"
+          "      --version            Print the version\n"
+          "\nExit codes ('run --attach' exits with the job's own):\n",
+          out);
+    for (enum exit_code code = 0; code < EXIT_CODES; code++)
+        fprintf(out, "  %2u  %s\n", code, exit_code_meaning(code));
+    return exit_code;
+}
+
+/* The global options come first, so that -o json applies to an error in another option. */
+static struct cli_option *all_options(const struct command *command)
+{
+    g_autofree struct cli_option *own = command_options(command);
+    return options_join(command_global_options(command), own);
+}
+
+static int print_help(const struct invocation *call)
+{
+    g_autofree struct cli_option *options = all_options(call->command);
+    g_autofree char *text = options_help(options);
+    printf("Usage: brood %s %s\n\n%s\n\n%s", call->name, call->command->usage,
+           call->command->description, text);
+    return EXIT_DONE;
+}
+
+/* ---------------------------------------------------------------- running it */
+
+static int check_arguments(const struct invocation *call)
+{
+    const struct command *command = call->command;
+    if (global_options.markdown && !command->has_markdown)
+        return command_fail(EXIT_USAGE, "brood %s has no -o markdown", call->name);
+    if (call->count > command->arguments.max) {
+        return command_fail(EXIT_USAGE, "'%s' is not expected here; usage: brood %s %s",
+                            call->arguments[command->arguments.max], call->name, command->usage);
+    }
+    if (call->count < command->arguments.min || (call->rest != NULL && !command->has_rest))
+        return command_fail_usage(call);
+    return EXIT_DONE;
+}
+
+static int check_and_run(struct invocation *call)
+{
+    int exit_code = check_arguments(call);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (call->command->api == API_OPEN && (call->api = api_open(&exit_code)) == NULL)
+        return exit_code;
+    exit_code = call->command->run(call);
+    api_close(call->api);
+    return exit_code;
+}
+
+/* `words` begins with the last word of the command's name. */
+static int parse_and_run(struct invocation *call, char *const *words)
+{
+    g_autoptr(GError) error = NULL;
+    g_auto(GStrv) merged = NULL;
+    if (call->command->has_config_file) {
+        words = merged = config_file_expand(words, &error);
+        if (merged == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
+    }
+    int argc = (int)g_strv_length((char **)words);
+    g_autofree char **argv = g_memdup2(words, ((size_t)argc + 1) * sizeof *words);
+    call->arguments = argv + 1;
+    call->count = argc - 1;
+    if (call->command->is_unparsed) return call->command->run(call);
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--") != 0) continue;
+        call->rest = argv + i + 1;
+        argv[i] = NULL;
+        argc = i;
+    }
+    g_autofree struct cli_option *options = all_options(call->command);
+    switch (options_parse(options, &argc, argv, &error)) {
+    case OPTIONS_HELP: return print_help(call);
+    case OPTIONS_MALFORMED:
+        return command_fail(EXIT_USAGE, "%s; see brood %s --help", error->message, call->name);
+    case OPTIONS_INVALID: return command_fail(EXIT_USAGE, "%s", error->message);
+    case OPTIONS_PARSED: break;
+    }
+    call->count = argc - 1;
+    return check_and_run(call);
 }
 
 int main(int argc, char **argv)
 {
     log_init();
-    int exit_code = EXIT_DONE;
-    g_autofree char *help = help_text();
     if (argc > 1 && strcmp(argv[1], "--version") == 0) {
         puts("brood " PACKAGE_VERSION "\nlibraft " LIBRAFT_VERSION);
         return EXIT_DONE;
     }
-    int place = global_options_parse(argc, argv, help, &exit_code);
-    if (place < 0) return exit_code;
-    bool asks_help = place < argc && strcmp(argv[place], "help") == 0;
-    if (place + asks_help == argc) {
-        fputs(help, asks_help ? stdout : stderr);
-        return asks_help ? EXIT_DONE : EXIT_USAGE;
+    g_autoptr(GError) error = NULL;
+    int first = global_options_end(argc, argv);
+    switch (global_options_parse(first, argv, &error)) {
+    case OPTIONS_HELP: return print_overview(EXIT_DONE);
+    case OPTIONS_MALFORMED: return command_fail(EXIT_USAGE, "%s; see brood --help", error->message);
+    case OPTIONS_INVALID: return command_fail(EXIT_USAGE, "%s", error->message);
+    case OPTIONS_PARSED: break;
     }
-    if (!asks_help) return run(argc - place, argv + place);
-    /* brood help ps: as brood ps --help */
-    int words;
-    command_find(argv + place + 1, &words);
-    char *asked[] = {argv[place + 1], words == 2 ? argv[place + 2] : (char *)"--help",
-                     words == 2 ? (char *)"--help" : NULL, NULL};
-    return run(words + 1, asked);
+    bool wants_help = g_strcmp0(argv[first], "help") == 0;
+    if (wants_help) first++;
+    if (first == argc) return print_overview(wants_help ? EXIT_DONE : EXIT_USAGE);
+    struct invocation call = {0};
+    int words = command_find(argv + first, &call);
+    if (words == 0) return fail_unknown(argv[first]);
+    if (wants_help) return print_help(&call);
+    return command_finish(parse_and_run(&call, argv + first + words - 1));
 }

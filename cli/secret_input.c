@@ -34,14 +34,14 @@ char *secret_read_file(const char *path, GError **error)
     return checked_copy(text, size, is_input ? "standard input" : path, error);
 }
 
-static char *read_variable(const char *name, GError **error)
+char *secret_read_variable(const char *name, GError **error)
 {
     const char *text = g_getenv(name);
     g_autofree char *source = g_strconcat("the environment variable ", name, NULL);
     return checked_copy(text, text != NULL ? strlen(text) : 0, source, error);
 }
 
-bool option_secret_keys(const char *path, struct secret_keys **keys)
+bool secret_read_keys(const char *path, struct secret_keys **keys)
 {
     if (path == NULL) return true;
     g_autoptr(GError) error = NULL;
@@ -55,31 +55,6 @@ bool option_secret_keys(const char *path, struct secret_keys **keys)
         command_fail(EXIT_USAGE, "--secrets-key-file: '%s': %s", path, fault.detail);
     else return true;
     return false;
-}
-
-bool spec_add_secrets(cJSON *spec, char **given)
-{
-    cJSON *secrets = given != NULL ? cJSON_AddObjectToObject(spec, "secrets") : NULL;
-    for (; given != NULL && *given != NULL; given++) {
-        g_autoptr(GError) error = NULL;
-        g_autofree char *name = g_strndup(*given, strcspn(*given, "="));
-        const char *rest = *given + strlen(name);
-        if (*rest != '\0' && rest[1] != '@') {
-            command_fail(EXIT_USAGE,
-                         "--secret %s: every user can read a command line; export the variable "
-                         "and give only its name, or write %s=@FILE",
-                         name, name);
-            return false;
-        }
-        g_autofree char *value =
-            *rest == '\0' ? read_variable(name, &error) : secret_read_file(rest + 2, &error);
-        if (value == NULL) {
-            command_fail(EXIT_USAGE, "--secret %s: %s", name, error->message);
-            return false;
-        }
-        cJSON_AddStringToObject(secrets, name, value);
-    }
-    return true;
 }
 
 static char *read_beside(const char *file, const char *path, GError **error)
@@ -102,8 +77,8 @@ bool spec_read_secrets(cJSON *spec, const char *file, GError **error)
                                                    cJSON_Parse("{\"set\":true}"));
             continue;
         }
-        g_autofree char *value =
-            variable != NULL ? read_variable(variable, error) : read_beside(file, path, error);
+        g_autofree char *value = variable != NULL ? secret_read_variable(variable, error)
+                                                  : read_beside(file, path, error);
         if (value == NULL) {
             g_prefix_error(error, "secret '%s': ", item->string);
             return false;

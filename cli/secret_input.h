@@ -9,15 +9,14 @@
 
 /* The keys of --secrets-key-file, for secret_keys_free. `path` NULL leaves `*keys`. False: it has
  * said why. */
-bool option_secret_keys(const char *path, struct secret_keys **keys);
+bool secret_read_keys(const char *path, struct secret_keys **keys);
 
 /* A file's text for g_free; "-" is standard input. A single line loses its line end. NULL if it
  * cannot be read, is empty or too large, or is not UTF-8. */
 char *secret_read_file(const char *path, GError **error);
 
-/* Adds each --secret VARIABLE or VARIABLE=@FILE of `given` (may be NULL) to a spec. False: it has
- * said why. */
-bool spec_add_secrets(cJSON *spec, char **given);
+/* The value of an environment variable, under the same conditions. */
+char *secret_read_variable(const char *name, GError **error);
 
 /* Replaces {"from_env": VARIABLE} and {"from_file": PATH} among a spec's secrets by their values. A
  * relative PATH begins at the folder of `file`, which the spec is from. With `file` NULL nothing is

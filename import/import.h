@@ -33,7 +33,7 @@ struct import_machine {
 struct import_options {
     char *format, *name, *formation;
     char **env, **profile, **require;
-    gboolean all, defaults, docker, healthchecks, permanent;
+    bool all, defaults, docker, healthchecks, permanent;
 };
 
 /* Worst first. */

@@ -1,16 +1,17 @@
 /* api: any request, for what has no command of its own. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "model/limits.h"
 #include <stdio.h>
 #include <string.h>
 
-static char **option_headers;
+static struct {
+    char **headers;
+} options;
 
-static const GOptionEntry options[] = {
-    {"header", 'H', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_headers,
-     "Add a request header (repeatable)", "NAME: VALUE"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option api_options[] = {
+    {"header", 'H', OPTION_TEXTS(&options.headers, "NAME: VALUE"),
+     "Add a request header (repeatable)"},
+    {0},
 };
 
 static const char *const methods[] = {"GET", "PUT", "POST", "PATCH", "DELETE", "HEAD", NULL};
@@ -46,19 +47,10 @@ static int ask_and_print(struct api *api, const struct question *question)
     return reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
 }
 
-int api_command(int argc, char **argv)
+static int run_api(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "METHOD PATH [BODY|-]",
-                                .summary =
-                                    "Sends a request to the REST API and prints the response.\n\n"
-                                    "  brood api GET '/v1/children?pretty'",
-                                .options = options,
-                                .arguments_min = 2,
-                                .arguments_max = 3};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    g_autofree char *method = g_ascii_strup(line.arguments[0], -1);
-    const char *path = line.arguments[1], *body = line.arguments[2];
+    g_autofree char *method = g_ascii_strup(call->arguments[0], -1);
+    const char *path = call->arguments[1], *body = call->arguments[2];
     if (!g_strv_contains(methods, method))
         return command_fail(EXIT_USAGE, "'%s' is not a method: GET, PUT, POST, PATCH, DELETE",
                             method);
@@ -68,17 +60,26 @@ int api_command(int argc, char **argv)
         input = read_standard_input(LIMIT_MANIFEST_BYTES);
         body = input->str;
     }
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
     struct question question = {
         .method = method,
         .path = full_path,
         .body = body,
         .body_size = input != NULL ? input->len : 0,
-        .headers = (const char *const *)option_headers,
+        .headers = (const char *const *)options.headers,
         /* The server may hold back its answer as long as the path asks for: ?wait_ms=,
            ?timeout_ms=. */
         .wait_ms = LIMIT_WAIT_MS,
     };
-    return ask_and_print(api, &question);
+    return ask_and_print(call->api, &question);
 }
+
+const struct command api_command = {
+    .name = "api",
+    .summary = "Send any request to the REST API",
+    .usage = "METHOD PATH [BODY|-]",
+    .description = "Sends a request to the REST API and prints the response.\n\n"
+                   "  brood api GET '/v1/children?pretty'",
+    .arguments = {2, 3},
+    .options = {api_options},
+    .run = run_api,
+};

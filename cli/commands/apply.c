@@ -9,60 +9,66 @@
 #include "model/manifest/manifest.h"
 #include <stdio.h>
 
-static char *option_timeout, *option_if_plan;
-static gboolean option_wait, option_no_wait, option_detach;
-static gboolean option_check, option_render, option_dry_run;
+static struct {
+    bool check, render, dry_run, no_wait, detach;
+    char *if_plan;
+    int64_t timeout_ms; /* -1: not given */
+    enum wait_option wait;
+} options = {.timeout_ms = -1};
 
-static const GOptionEntry own_options[] = {
-    {"check", 0, 0, G_OPTION_ARG_NONE, &option_check, "Only validate the files; needs no cluster",
-     NULL},
-    {"render", 0, 0, G_OPTION_ARG_NONE, &option_render,
-     "Only print the JSON for POST /v1/apply, one manifest a line; needs no cluster", NULL},
-    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run, "Show the plan without applying it",
-     NULL},
-    {"if-plan", 0, 0, G_OPTION_ARG_FILENAME, &option_if_plan,
-     "Fail unless the plan_id of 'brood diff -o json' still holds", "ID"},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait,
-     "Wait until the rollout has ended; with --wait=completed, also until all jobs have", NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait,
-     "Return once the manifest is accepted (default)", NULL},
-    {"detach", 'd', 0, G_OPTION_ARG_NONE, &option_detach,
-     "The same, and print only the deployment's id", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait (default: the rollout's own deadline decides)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option apply_options[] = {
+    {"check", 0, OPTION_FLAG(&options.check), "Only validate the files; needs no cluster"},
+    {"render", 0, OPTION_FLAG(&options.render),
+     "Only print the JSON for POST /v1/apply, one manifest a line; needs no cluster"},
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the plan without applying it"},
+    {"if-plan", 0, OPTION_TEXT(&options.if_plan, "ID"),
+     "Fail unless the plan_id of 'brood diff -o json' still holds"},
+    {"wait", 'w', OPTION_WAIT(&options.wait),
+     "Wait until the rollout has ended; with --wait=completed, also until all jobs have"},
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the manifest is accepted (default)"},
+    {"detach", 'd', OPTION_FLAG(&options.detach), "The same, and print only the deployment's id"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait (default: the rollout's own deadline decides)"},
+    {0},
 };
 
 /* ---------------------------------------------------------------- the plan */
 
-static unsigned action_colour(const cJSON *step)
+static void cell_action(struct table *table, const cJSON *step)
 {
-    return json_is(step, "action", "create")   ? 32
-           : json_is(step, "action", "update") ? 33
-           : json_is(step, "action", "delete") ? 31
-                                               : 0;
+    unsigned colour = json_is(step, "action", "create")   ? 32
+                      : json_is(step, "action", "update") ? 33
+                      : json_is(step, "action", "delete") ? 31
+                                                          : 0;
+    table_add_coloured(table, json_text(step, "action"), colour);
 }
+
+static void cell_restarts(struct table *table, const cJSON *step)
+{
+    table_add(table, json_true(step, "restarts")  ? "yes"
+                     : json_true(step, "reloads") ? "reloads"
+                                                  : "no");
+}
+
+static const struct column plan_columns[] = {
+    {"NAME", "name", cell_text},
+    {"ACTION", NULL, cell_action},
+    {"RESTARTS", NULL, cell_restarts},
+    {"CHANGES", "changes", cell_words},
+    {0},
+};
 
 static void print_plan(const cJSON *report)
 {
-    static const char *const headings[] = {"NAME", "ACTION", "RESTARTS", "CHANGES", NULL};
-    struct table *table = table_new(headings);
     g_autoptr(GString) remarks = g_string_new(NULL);
     const cJSON *step = NULL, *manifest = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        g_autofree char *changes = words_text(json_member(step, "changes"));
-        table_add(table, json_text(step, "name"));
-        table_add_coloured(table, json_text(step, "action"), action_colour(step));
-        table_add(table, json_true(step, "restarts")  ? "yes"
-                         : json_true(step, "reloads") ? "reloads"
-                                                      : "no");
-        table_add(table, changes);
         if (json_text(step, "reason") == NULL) continue;
         g_string_append_printf(remarks, "%s%s: %s\n", json_text(step, "name"),
                                json_true(step, "moves") ? " moves" : "", json_text(step, "reason"));
     }
-    show_table(table);
+    show_table(columns_table(plan_columns, json_member(report, "plan")));
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
            plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
     cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
@@ -72,7 +78,7 @@ static void print_plan(const cJSON *report)
                json_text_or_empty(manifest, "supervisor_action"));
     }
     g_autofree char *left_over = plan_left_over(report);
-    printf("%s\n%s%s", option_dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
+    printf("%s\n%s%s", options.dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
            left_over);
     fflush(stdout);
 }
@@ -230,12 +236,12 @@ static char *deployment_ids(const cJSON *report)
 static int post(struct api *api, const struct manifest_set *set, cJSON **report)
 {
     int count = cJSON_GetArraySize(set->manifests);
-    if (option_dry_run) return manifest_set_post(set, api, POST_PLAN, option_if_plan, report);
+    if (options.dry_run) return manifest_set_post(set, api, POST_PLAN, options.if_plan, report);
     g_autoptr(cJSON) trial = NULL;
     int exit_code =
-        count > 1 ? manifest_set_post(set, api, POST_TRIAL, option_if_plan, &trial) : EXIT_DONE;
+        count > 1 ? manifest_set_post(set, api, POST_TRIAL, options.if_plan, &trial) : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
-    exit_code = manifest_set_post(set, api, POST_APPLY, option_if_plan, report);
+    exit_code = manifest_set_post(set, api, POST_APPLY, options.if_plan, report);
     int applied = cJSON_GetArraySize(json_member(*report, "manifests"));
     if (exit_code == EXIT_DONE || applied == 0) return exit_code;
     g_autofree char *ids = deployment_ids(*report);
@@ -243,23 +249,22 @@ static int post(struct api *api, const struct manifest_set *set, cJSON **report)
                         count, ids);
 }
 
-static int apply(struct api *api, const struct manifest_set *set, bool until_completed,
-                 int64_t deadline_ms)
+static int apply(struct api *api, const struct manifest_set *set, int64_t deadline_ms)
 {
-    bool waits = option_wait && !option_no_wait && !option_dry_run;
+    bool waits = options.wait != UNTIL_NOT_GIVEN && !options.no_wait && !options.dry_run;
     g_autoptr(cJSON) report = NULL;
     if (waits) api_learn_servers(api);
     int exit_code = post(api, set, &report);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *ids = deployment_ids(report);
-    if (option_detach && global_options.output != OUTPUT_JSON) {
+    if (options.detach && global_options.output != OUTPUT_JSON) {
         puts(g_strdelimit(ids, " ", '\n'));
         return exit_code;
     }
     if (waits) rollout_catch_interrupts(ids);
     if (output_is_for_people()) print_plan(report);
-    if (waits) exit_code = await_all(api, report, until_completed, deadline_ms);
-    else if (output_is_for_people() && !option_dry_run)
+    if (waits) exit_code = await_all(api, report, options.wait == UNTIL_COMPLETED, deadline_ms);
+    else if (output_is_for_people() && !options.dry_run)
         printf("Not waiting: check with brood ps, or brood deployments watch %s\n", ids);
     cJSON_AddNumberToObject(report, "exit_code", exit_code);
     const cJSON *step = NULL;
@@ -273,40 +278,42 @@ static int apply(struct api *api, const struct manifest_set *set, bool until_com
 static void print_checked(const struct manifest_set *set)
 {
     const cJSON *manifest = NULL;
-    if (global_options.output == OUTPUT_JSON && !option_render) puts("{\"exit_code\":0}");
-    else if (!option_render) puts("valid");
+    if (global_options.output == OUTPUT_JSON && !options.render) puts("{\"exit_code\":0}");
+    else if (!options.render) puts("valid");
     else cJSON_ArrayForEach(manifest, set->manifests) show_json(manifest);
 }
 
-int apply_command(int argc, char **argv)
+static int run_apply(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    int64_t deadline_ms = 0;
-    g_autofree GOptionEntry *options = options_join(manifest_set_options, own_options);
-    struct command_line line = {
-        .usage = "-f FILE|DIR [OPTION...]",
-        .summary =
-            "Creates and updates children from manifests. A manifest is a child spec, a list\n"
-            "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the same\n"
-            "supervisor are merged into one manifest, and each manifest is one deployment.\n"
-            "Several are all checked first; then each succeeds or fails by itself.\n\n"
-            "  brood apply -f deploy --var release=1.4.2 --rolling 1 --wait\n\n"
-            "With --wait the exit code is 0 if the release runs, 4 if another one superseded\n"
-            "it, 5 if a child fits on no node, 6 if it failed, 7 after --timeout, and 10 if it\n"
-            "was rolled back.",
-        .options = options,
-        .has_goal = true};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (option_detach && (option_wait || option_dry_run))
+    (void)call;
+    if (options.detach && (options.wait != UNTIL_NOT_GIVEN || options.dry_run))
         return command_fail(EXIT_USAGE, "--detach goes with neither --wait nor --dry-run");
-    if (!rollout_deadline(option_timeout, &deadline_ms)) return EXIT_USAGE;
+    int64_t deadline_ms = rollout_deadline(options.timeout_ms);
     manifest_set_autoclear struct manifest_set set = {0};
-    exit_code = manifest_set_read(&set, option_check || option_render);
+    int exit_code = manifest_set_read(&set, options.check || options.render);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (option_check || option_render) {
+    if (options.check || options.render) {
         print_checked(&set);
         return exit_code;
     }
     api_autoclose struct api *api = api_open(&exit_code);
-    return api == NULL ? exit_code : apply(api, &set, line.until_completed, deadline_ms);
+    return api == NULL ? exit_code : apply(api, &set, deadline_ms);
 }
+
+const struct command apply_command = {
+    .name = "apply",
+    .summary = "Create and update children from manifests",
+    .usage = "-f FILE|DIR [OPTION...]",
+    .description =
+        "Creates and updates children from manifests. A manifest is a child spec, a list\n"
+        "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the same\n"
+        "supervisor are merged into one manifest, and each manifest is one deployment.\n"
+        "Several are all checked first; then each succeeds or fails by itself.\n\n"
+        "  brood apply -f deploy --var release=1.4.2 --rolling 1 --wait\n\n"
+        "With --wait the exit code is 0 if the release runs, 4 if another one superseded\n"
+        "it, 5 if a child fits on no node, 6 if it failed, 7 after --timeout, and 10 if it\n"
+        "was rolled back.",
+    .options = {manifest_set_options, apply_options},
+    .api = API_ON_DEMAND,
+    .run = run_apply,
+};

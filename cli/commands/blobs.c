@@ -1,5 +1,4 @@
 /* push, blobs, blobs rm: files that the servers keep for the nodes. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "client/client.h"
@@ -8,12 +7,14 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-static gboolean majority;
+static struct {
+    bool majority;
+} options;
 
-static const GOptionEntry push_options[] = {
-    {"majority", 0, 0, G_OPTION_ARG_NONE, &majority,
-     "Succeed once most servers have it; the others copy it when they are back", NULL},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option push_options[] = {
+    {"majority", 0, OPTION_FLAG(&options.majority),
+     "Succeed once most servers have it; the others copy it when they are back"},
+    {0},
 };
 
 /* Without the bytes first: the cluster may have them. */
@@ -21,7 +22,7 @@ static int push(struct api *api, const char *name, struct summed_file *file)
 {
     static const char *const headers[] = {"Content-Type: application/octet-stream", NULL};
     g_autofree char *path =
-        api_path("/v1/blobs/", summed_file_sum(file), majority ? "?majority" : "");
+        api_path("/v1/blobs/", summed_file_sum(file), options.majority ? "?majority" : "");
     struct question question = {.method = "PUT", .path = path, .headers = headers};
     reply_autoclear struct reply reply = {0};
     bool was_there = api_ask(api, &question, &reply);
@@ -36,74 +37,73 @@ static int push(struct api *api, const char *name, struct summed_file *file)
     return EXIT_DONE;
 }
 
-int push_command(int argc, char **argv)
+static int run_push(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "FILE [OPTION...]",
-        .summary = "Stores a program or an archive on all servers, and prints its SHA-256. A spec\n"
-                   "names it by that: \"artifacts\": [{\"blob\": SUM, \"unpack\": true}].\n\n"
-                   "  build=$(brood push web.tar.gz)\n"
-                   "  brood apply -f web.yaml --var build=$build --wait",
-        .options = push_options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    const char *name = line.arguments[0];
+    const char *name = call->arguments[0];
     if (g_file_test(name, G_FILE_TEST_EXISTS) && !g_file_test(name, G_FILE_TEST_IS_REGULAR))
         return command_fail(EXIT_USAGE, "'%s' is not a regular file; pack a folder with tar", name);
     g_autoptr(GError) error = NULL;
     struct summed_file *file = summed_file_open(name, O_RDONLY, &error);
     if (file == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
-    exit_code = summed_file_size(file) > 0 ? push(api, name, file)
-                                           : command_fail(EXIT_USAGE, "'%s' is empty", name);
+    int exit_code = summed_file_size(file) > 0 ? push(call->api, name, file)
+                                               : command_fail(EXIT_USAGE, "'%s' is empty", name);
     summed_file_close(file);
     return exit_code;
 }
 
-static void print_blobs(const cJSON *items)
+const struct command push_command = {
+    .name = "push",
+    .summary = "Store a program or an archive in the cluster",
+    .usage = "FILE [OPTION...]",
+    .description = "Stores a program or an archive on all servers, and prints its SHA-256. A spec\n"
+                   "names it by that: \"artifacts\": [{\"blob\": SUM, \"unpack\": true}].\n\n"
+                   "  build=$(brood push web.tar.gz)\n"
+                   "  brood apply -f web.yaml --var build=$build --wait",
+    .arguments = {1, 1},
+    .options = {push_options},
+    .run = run_push,
+};
+
+static const struct column blob_columns[] = {
+    {"SHA256", "sha256", cell_text},
+    {"BYTES", "size_bytes", cell_number},
+    {"USED", "used", cell_yes_no},
+    {"PUSHED", "pushed_at", cell_text},
+    {0},
+};
+
+static int run_blobs(const struct invocation *call)
 {
-    static const char *const headings[] = {"SHA256", "BYTES", "USED", "PUSHED", NULL};
-    struct table *table = table_new(headings);
-    const cJSON *blob = NULL;
-    cJSON_ArrayForEach(blob, items)
-    {
-        table_add(table, json_text(blob, "sha256"));
-        table_add_format(table, "%.0f", json_number(blob, "size_bytes"));
-        table_add(table, json_true(blob, "used") ? "yes" : "no");
-        table_add(table, json_text(blob, "pushed_at"));
-    }
-    show_table(table);
+    return show_list(call->api, &(struct listing){.path = "/v1/blobs", .columns = blob_columns});
 }
 
-int blobs_command(int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary =
-            "Lists the files that were pushed. One is used while a generation names it that\n"
-            "runs or may be returned to. The others go after a day (--blob-grace)."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return show_list("/v1/blobs", "items", print_blobs);
-}
+const struct command blobs_command = {
+    .name = "blobs",
+    .summary = "List the files that were pushed",
+    .usage = "[OPTION...]",
+    .description =
+        "Lists the files that were pushed. One is used while a generation names it that\n"
+        "runs or may be returned to. The others go after a day (--blob-grace).",
+    .run = run_blobs,
+};
 
-int blobs_remove_command(int argc, char **argv)
+static int run_blobs_remove(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "SHA256... [OPTION...]",
-                                .summary = "Removes pushed files that are not used.",
-                                .arguments_min = 1,
-                                .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    for (int i = 0; api != NULL && i < line.count; i++) {
-        g_autofree char *path = api_path("/v1/blobs/", line.arguments[i], "");
+    for (int i = 0; i < call->count; i++) {
+        g_autofree char *path = api_path("/v1/blobs/", call->arguments[i], "");
         reply_autoclear struct reply reply = {0};
-        if (!api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply))
+        if (!api_ask(call->api, &(struct question){.method = "DELETE", .path = path}, &reply))
             exit_code = reply_fail(&reply);
     }
     return exit_code;
 }
+
+const struct command blobs_remove_command = {
+    .name = "blobs rm",
+    .summary = "Remove pushed files that no spec names",
+    .usage = "SHA256... [OPTION...]",
+    .description = "Removes pushed files that are not used.",
+    .arguments = {1, UNLIMITED},
+    .run = run_blobs_remove,
+};

@@ -6,30 +6,31 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TIMEOUT_DEFAULT_MS 30000
+static struct {
+    char *node;
+    bool wait, no_wait;
+    int64_t timeout_ms; /* -1: not given */
+} options = {.timeout_ms = -1};
 
-static char *option_timeout;
-static gboolean option_no_wait;
-static gboolean option_wait;
-static char *option_node;
+static const struct cli_option move_options[] = {
+    {"to", 0, OPTION_TEXT(&options.node, "NODE"), "Target node (default: any other node)"},
+    {"node", 0, OPTION_TEXT(&options.node, "NODE"), NULL},
+    {0},
+};
 
-#define MOVE_OPTIONS 2 /* the first entries are for `move` alone */
-static const GOptionEntry options[] = {
-    {"to", 0, 0, G_OPTION_ARG_FILENAME, &option_node, "Target node (default: any other node)",
-     "NODE"},
-    {"node", 0, G_OPTION_FLAG_HIDDEN, G_OPTION_ARG_FILENAME, &option_node, NULL, NULL},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait for completion (default)", NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait (default: 30s, plus the child's stop and startup time)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL}};
+static const struct cli_option wait_options[] = {
+    {"wait", 'w', OPTION_FLAG(&options.wait), "Wait for completion (default)"},
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait (default: 30s, plus the child's stop and startup time)"},
+    {0},
+};
 
 /* What differs between start, stop, restart, move and rm. */
 struct action {
     const char *method;
     const char *suffix; /* of the path, after the name */
-    const char *summary;
-    const char *asked; /* what is said without waiting */
+    const char *asked;  /* what is said without waiting */
     enum wait_goal goal;
 };
 
@@ -47,7 +48,7 @@ static void print_outcome(const struct reply *reply, const char *name, const str
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: break;
     }
-    if (option_no_wait) printf("%s: %s\n", name, action->asked);
+    if (options.no_wait) printf("%s: %s\n", name, action->asked);
     else if (action->goal == WAIT_REMOVED) printf("%s: removed\n", name);
     else show_state_line(name, reply->json);
 }
@@ -61,7 +62,7 @@ static int ask_child(struct api *api, const char *name, const struct action *act
     struct question question = {.method = action->method, .path = path, .body = body};
     int exit_code = EXIT_DONE;
     if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
-    else if (option_no_wait) print_outcome(&reply, name, action);
+    else if (options.no_wait) print_outcome(&reply, name, action);
     *index = reply.index;
     return exit_code;
 }
@@ -96,126 +97,122 @@ static int await_child(struct api *api, const char *name, const struct action *a
 }
 
 /* Asks for all of them first, so that they stop and start side by side. */
-static int ask_and_await(struct api *api, const struct command_line *line,
-                         const struct action *action, const char *body, int64_t timeout_ms)
+static int ask_and_await(struct api *api, char **names, int count, const struct action *action,
+                         const char *body)
 {
     int worst = EXIT_DONE;
-    g_autofree int *asked = g_new0(int, line->count);
-    g_autofree uint64_t *since = g_new0(uint64_t, line->count);
-    for (int i = 0; i < line->count; i++) {
-        asked[i] = ask_child(api, line->arguments[i], action, body, &since[i]);
+    g_autofree int *asked = g_new0(int, count);
+    g_autofree uint64_t *since = g_new0(uint64_t, count);
+    for (int i = 0; i < count; i++) {
+        asked[i] = ask_child(api, names[i], action, body, &since[i]);
         if (worst == EXIT_DONE) worst = asked[i];
     }
-    struct wait wait = wait_for(action->goal, timeout_ms);
-    if (option_timeout == NULL) wait.patience_ms = timeout_ms;
-    for (int i = 0; i < line->count && !option_no_wait; i++) {
+    struct wait wait = wait_for_option(action->goal, options.timeout_ms);
+    for (int i = 0; i < count && !options.no_wait; i++) {
         if (asked[i] != EXIT_DONE) continue;
         wait.first_fencing_token = 0;
-        int exit_code = await_child(api, line->arguments[i], action, &wait);
-        if (exit_code == EXIT_DONE) exit_code = judge_stop(api, line->arguments[i], since[i]);
+        int exit_code = await_child(api, names[i], action, &wait);
+        if (exit_code == EXIT_DONE) exit_code = judge_stop(api, names[i], since[i]);
         if (worst == EXIT_DONE) worst = exit_code;
     }
     return worst;
 }
 
-static int action_command(const struct action *action, int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    bool takes_node = action->goal == WAIT_MOVED;
-    struct command_line line = {.usage =
-                                    takes_node ? "NAME [NODE] [OPTION...]" : "NAME... [OPTION...]",
-                                .summary = action->summary,
-                                .options = takes_node ? options : options + MOVE_OPTIONS,
-                                .arguments_min = 1,
-                                .arguments_max = takes_node ? 2 : -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (takes_node && line.count == 2) {
-        if (option_node != NULL)
-            return command_fail(EXIT_USAGE, "give the node once: as the second word, or by --to");
-        option_node = g_strdup(line.arguments[1]);
-        line.count = 1;
-    }
-    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autoptr(cJSON) body = NULL;
-    g_autofree char *text = NULL;
-    if (option_node != NULL) {
-        body = cJSON_CreateObject();
-        cJSON_AddStringToObject(body, "node", option_node);
-        text = cJSON_PrintUnformatted(body);
-    }
-    return ask_and_await(api, &line, action, text, timeout_ms);
-}
-
-int start_command(int argc, char **argv)
-{
-    static const struct action action = {.method = "POST",
-                                         .suffix = "/start",
-                                         .summary =
-                                             "Starts children that were stopped or have exited.",
-                                         .asked = "start asked for",
-                                         .goal = WAIT_RUNNING};
-    return action_command(&action, argc, argv);
-}
-
-int stop_command(int argc, char **argv)
+static int run_start(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST",
-        .suffix = "/stop",
-        .summary = "Stops children. They keep their specs and stay stopped until 'brood start'.",
-        .asked = "stop asked for",
-        .goal = WAIT_STOPPED};
-    return action_command(&action, argc, argv);
+        .method = "POST", .suffix = "/start", .asked = "start asked for", .goal = WAIT_RUNNING};
+    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
-int restart_command(int argc, char **argv)
-{
-    static const struct action action = {.method = "POST",
-                                         .suffix = "/restart",
-                                         .summary =
-                                             "Stops children, then starts them in a new epoch.",
-                                         .asked = "restart asked for",
-                                         .goal = WAIT_RUNNING};
-    return action_command(&action, argc, argv);
-}
+const struct command start_command = {
+    .name = "start",
+    .summary = "Start stopped children",
+    .usage = "NAME... [OPTION...]",
+    .description = "Starts children that were stopped or have exited.",
+    .arguments = {1, UNLIMITED},
+    .options = {wait_options},
+    .run = run_start,
+};
 
-int move_command(int argc, char **argv)
+static int run_stop(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST",
-        .suffix = "/move",
-        .summary = "Stops a child, then starts it on another node: brood move web n3",
-        .asked = "move asked for",
-        .goal = WAIT_MOVED};
-    return action_command(&action, argc, argv);
+        .method = "POST", .suffix = "/stop", .asked = "stop asked for", .goal = WAIT_STOPPED};
+    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
-int remove_command(int argc, char **argv)
+const struct command stop_command = {
+    .name = "stop",
+    .summary = "Stop children",
+    .usage = "NAME... [OPTION...]",
+    .description = "Stops children. They keep their specs and stay stopped until 'brood start'.",
+    .arguments = {1, UNLIMITED},
+    .options = {wait_options},
+    .run = run_stop,
+};
+
+static int run_restart(const struct invocation *call)
 {
-    static const struct action action = {.method = "DELETE",
-                                         .suffix = "",
-                                         .summary =
-                                             "Stops children, then removes them with their specs.",
-                                         .asked = "removal asked for",
-                                         .goal = WAIT_REMOVED};
-    return action_command(&action, argc, argv);
+    static const struct action action = {
+        .method = "POST", .suffix = "/restart", .asked = "restart asked for", .goal = WAIT_RUNNING};
+    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
-int signal_command(int argc, char **argv)
+const struct command restart_command = {
+    .name = "restart",
+    .summary = "Restart children",
+    .usage = "NAME... [OPTION...]",
+    .description = "Stops children, then starts them in a new epoch.",
+    .arguments = {1, UNLIMITED},
+    .options = {wait_options},
+    .run = run_restart,
+};
+
+static int run_move(const struct invocation *call)
+{
+    static const struct action action = {
+        .method = "POST", .suffix = "/move", .asked = "move asked for", .goal = WAIT_MOVED};
+    if (call->count == 2 && options.node != NULL)
+        return command_fail(EXIT_USAGE, "give the node once: as the second word, or by --to");
+    const char *node = call->count == 2 ? call->arguments[1] : options.node;
+    g_autoptr(cJSON) json = cJSON_CreateObject();
+    cJSON_AddStringToObject(json, "node", node);
+    g_autofree char *body = node == NULL ? NULL : cJSON_PrintUnformatted(json);
+    return ask_and_await(call->api, call->arguments, 1, &action, body);
+}
+
+const struct command move_command = {
+    .name = "move",
+    .summary = "Move a child to another node",
+    .usage = "NAME [NODE] [OPTION...]",
+    .description = "Stops a child, then starts it on another node: brood move web n3",
+    .arguments = {1, 2},
+    .options = {move_options, wait_options},
+    .run = run_move,
+};
+
+static int run_remove(const struct invocation *call)
+{
+    static const struct action action = {
+        .method = "DELETE", .suffix = "", .asked = "removal asked for", .goal = WAIT_REMOVED};
+    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
+}
+
+const struct command remove_command = {
+    .name = "rm",
+    .summary = "Stop and remove children",
+    .usage = "NAME... [OPTION...]",
+    .description = "Stops children, then removes them with their specs.",
+    .arguments = {1, UNLIMITED},
+    .options = {wait_options},
+    .run = run_remove,
+};
+
+static int run_signal(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NAME SIGNAL",
-        .summary = "Sends a signal to a child's main process: brood signal web HUP",
-        .arguments_min = 2,
-        .arguments_max = 2};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    const char *name = line.arguments[0], *given = line.arguments[1];
+    const char *name = call->arguments[0], *given = call->arguments[1];
     g_autofree char *upper = g_ascii_strup(given, -1);
     g_autofree char *signal =
         g_str_has_prefix(upper, "SIG") ? g_strdup(upper) : g_strconcat("SIG", upper, NULL);
@@ -225,25 +222,27 @@ int signal_command(int argc, char **argv)
     g_autofree char *text = cJSON_PrintUnformatted(body);
     reply_autoclear struct reply reply = {0};
     struct question question = {.method = "POST", .path = path, .body = text};
-    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    if (!api_ask(call->api, &question, &reply)) exit_code = reply_fail(&reply);
     else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
     else printf("%s: %s sent\n", name, signal);
     return exit_code;
 }
 
-int whereis_command(int argc, char **argv)
+const struct command signal_command = {
+    .name = "signal",
+    .summary = "Send a signal to a child",
+    .usage = "NAME SIGNAL",
+    .description = "Sends a signal to a child's main process: brood signal web HUP",
+    .arguments = {2, 2},
+    .run = run_signal,
+};
+
+static int run_whereis(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "NAME",
-                                .summary = "Shows the node, address and ports of a name.",
-                                .arguments_min = 1,
-                                .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autofree char *path = api_path("/v1/names/", line.arguments[0], "");
+    g_autofree char *path = api_path("/v1/names/", call->arguments[0], "");
     reply_autoclear struct reply reply = {0};
-    if (!api_get(api, path, &reply)) {
+    if (!api_get(call->api, path, &reply)) {
         exit_code = reply_fail(&reply);
     } else if (global_options.output == OUTPUT_JSON) {
         printf("%s\n", reply.body);
@@ -255,3 +254,12 @@ int whereis_command(int argc, char **argv)
     }
     return exit_code;
 }
+
+const struct command whereis_command = {
+    .name = "whereis",
+    .summary = "Look up the node, address and ports of a name",
+    .usage = "NAME",
+    .description = "Shows the node, address and ports of a name.",
+    .arguments = {1, 1},
+    .run = run_whereis,
+};

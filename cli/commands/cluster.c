@@ -1,5 +1,4 @@
 /* cluster: shows the servers; adds, removes or replaces one; raises the format. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
@@ -11,19 +10,18 @@
 #define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
 #define POLL_MS 200
 
-static char *option_timeout;
-static gboolean option_no_wait;
-static char *option_raft, *option_http;
+static struct {
+    char *raft, *http;
+    bool no_wait;
+    int64_t timeout_ms;
+} options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
-static const GOptionEntry cluster_options[] = {
-    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &option_raft, "Raft address of the new server",
-     "IP:PORT"},
-    {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http, "HTTP address of the new server",
-     "HOST:PORT"},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait (default: 5m)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option cluster_options[] = {
+    {"raft", 0, OPTION_TEXT(&options.raft, "IP:PORT"), "Raft address of the new server"},
+    {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"), "HTTP address of the new server"},
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait (default: 5m)"},
+    {0},
 };
 
 /* ------------------------------------------------------------------ showing */
@@ -131,7 +129,7 @@ static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *w
 /* Polls until the server votes, or is gone; also through an election. */
 static int await_server(struct api *api, unsigned id, bool voter, int64_t deadline_ms)
 {
-    if (option_no_wait) return EXIT_DONE;
+    if (options.no_wait) return EXIT_DONE;
     for (;;) {
         reply_autoclear struct reply reply = {0};
         bool answered = api_get_cluster(api, false, &reply);
@@ -152,7 +150,7 @@ static int ask(struct api *api, const struct question *question, int64_t deadlin
 {
     reply_autoclear struct reply reply = {0};
     while (!api_ask(api, question, &reply)) {
-        bool again = !option_no_wait && reply.status == 409 && json_true(reply.json, "retryable");
+        bool again = !options.no_wait && reply.status == 409 && json_true(reply.json, "retryable");
         if (!again || monotonic_ms() >= deadline_ms) return reply_fail(&reply);
         g_usleep(POLL_MS * 1000);
     }
@@ -205,12 +203,12 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
     reply_autoclear struct reply reply = {0};
     if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
     const Brood__ClusterServer *server = find_server(reply.cluster, id);
-    if (server == NULL && option_raft != NULL) {
+    if (server == NULL && options.raft != NULL) {
         Brood__ServerRequest asked = BROOD__SERVER_REQUEST__INIT;
         asked.has_id = true;
         asked.id = id;
-        asked.raft = option_raft;
-        asked.http = option_http;
+        asked.raft = options.raft;
+        asked.http = options.http;
         g_autofree char *body = json_encode_text(&asked.base, NULL);
         struct question question = {.method = "POST", .path = "/v1/cluster/servers", .body = body};
         int exit_code = ask(api, &question, deadline_ms);
@@ -220,7 +218,8 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
         fprintf(stderr, "server %u is expected; start it with: brood server --id %u --join …\n", id,
                 id);
     int exit_code = await_server(api, id, true, deadline_ms);
-    return exit_code != EXIT_DONE || option_no_wait ? exit_code : await_blobs(api, id, deadline_ms);
+    return exit_code != EXIT_DONE || options.no_wait ? exit_code
+                                                     : await_blobs(api, id, deadline_ms);
 }
 
 /* A live server is removed last, so that there are never fewer voters than before. One that is
@@ -232,61 +231,61 @@ static int replace_server(struct api *api, unsigned old_id, unsigned new_id, int
     const Brood__ClusterServer *old = find_server(reply.cluster, old_id);
     if (old == NULL) return add_server(api, new_id, deadline_ms);
     bool first = (old->has_reachable && !old->reachable) ||
-                 g_strcmp0(old->raft, option_raft) == 0 || g_strcmp0(old->http, option_http) == 0;
+                 g_strcmp0(old->raft, options.raft) == 0 || g_strcmp0(old->http, options.http) == 0;
     int exit_code = first ? remove_server(api, old_id, deadline_ms) : EXIT_DONE;
     if (exit_code == EXIT_DONE) exit_code = add_server(api, new_id, deadline_ms);
     if (exit_code == EXIT_DONE && !first) exit_code = remove_server(api, old_id, deadline_ms);
     return exit_code;
 }
 
-static int change_servers(struct api *api, const struct command_line *line)
+static int change_servers(struct api *api, const struct invocation *call)
 {
-    const char *verb = line->arguments[0];
+    const char *verb = call->arguments[0];
     bool adds = strcmp(verb, "add") == 0, replaces = strcmp(verb, "replace") == 0;
     if (!adds && !replaces && strcmp(verb, "remove") != 0)
         return command_fail(EXIT_USAGE, "cluster '%s': add, remove, replace or upgrade is expected",
                             verb);
-    if (replaces && option_no_wait)
+    if (replaces && options.no_wait)
         return command_fail(EXIT_USAGE, "cluster replace does not support --no-wait");
-    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
     guint64 ids[2] = {0, 0};
-    for (int i = 1; i < line->count; i++) {
-        const char *text = line->arguments[i];
+    for (int i = 1; i < call->count; i++) {
+        const char *text = call->arguments[i];
         if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i - 1], NULL))
             return command_fail(EXIT_USAGE, "'%s' is not a server id: a number is needed", text);
     }
-    if (line->count != (replaces ? 3 : 2))
+    if (call->count != (replaces ? 3 : 2))
         return command_fail(EXIT_USAGE, "cluster %s needs %s", verb,
                             replaces ? "two ids: the old and the new one" : "one id");
-    if ((option_raft == NULL) != (option_http == NULL))
+    if ((options.raft == NULL) != (options.http == NULL))
         return command_fail(EXIT_USAGE, "--raft and --http go together");
-    if (adds && option_raft == NULL)
+    if (adds && options.raft == NULL)
         return command_fail(EXIT_USAGE, "cluster add needs --raft and --http");
     if (ids[0] == ids[1])
         return command_fail(EXIT_USAGE, "a server is replaced by one with a new id");
 
-    int64_t deadline_ms = monotonic_ms() + timeout_ms;
+    int64_t deadline_ms = monotonic_ms() + options.timeout_ms;
     if (replaces) return replace_server(api, (unsigned)ids[0], (unsigned)ids[1], deadline_ms);
     if (adds) return add_server(api, (unsigned)ids[0], deadline_ms);
     return remove_server(api, (unsigned)ids[0], deadline_ms);
 }
 
-int cluster_command(int argc, char **argv)
+static int run_cluster(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[add ID | remove ID | replace OLD NEW | upgrade] [OPTION...]",
-        .summary = "Lists the servers and the leader, or adds, removes or replaces a server.\n"
+    if (call->count == 0) return show_cluster(call->api);
+    if (call->count == 1 && strcmp(call->arguments[0], "upgrade") == 0)
+        return upgrade_cluster(call->api);
+    return change_servers(call->api, call);
+}
+
+const struct command cluster_command = {
+    .name = "cluster",
+    .summary = "List, add, remove or replace servers",
+    .usage = "[add ID | remove ID | replace OLD NEW | upgrade] [OPTION...]",
+    .description = "Lists the servers and the leader, or adds, removes or replaces a server.\n"
                    "'upgrade' enables the features of a new release once all servers run it.\n\n"
                    "  brood cluster replace 3 4 --raft 10.0.0.4:4701 --http 10.0.0.4:4700\n\n"
                    "Start the new server separately: brood server --id 4 … --join A,B,C",
-        .options = cluster_options,
-        .arguments_max = 3};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    if (line.count == 0) return show_cluster(api);
-    if (line.count == 1 && strcmp(line.arguments[0], "upgrade") == 0) return upgrade_cluster(api);
-    return change_servers(api, &line);
-}
+    .arguments = {0, 3},
+    .options = {cluster_options},
+    .run = run_cluster,
+};

@@ -1,132 +1,121 @@
-/* complete.c — `brood complete [WORD…]`, for shells: what the last word, which may be
- * empty, could become after those before it. A line for each, with a tab before its description;
- * nothing where a file's name may be meant. */
+/* complete: for shells. Prints what the last word, which may be empty, could become after those
+ * before it: one line for each candidate, with a tab before its description. Prints nothing where a
+ * file name may be meant. */
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #define SERVER_LIMIT_S 3 /* a user at a prompt will not wait longer */
 
-static char *const *words; /* after the command, without the last one */
-static int word_count;
-static const char *last;
-static char what[32]; /* of which kind the last word is, as the usage says: "NAME" */
-
-static void offer(const char *text, const char *description)
+static void offer(const char *prefix, const char *text, const char *description)
 {
-    if (g_str_has_prefix(text, last))
-        printf("%s\t%s\n", text, description == NULL ? "" : description);
+    if (g_str_has_prefix(text, prefix)) printf("%s\t%s\n", text, description);
 }
 
-static void offer_options(const GOptionEntry *options)
+static void offer_options(const char *prefix, const struct cli_option *option)
 {
-    for (; options != NULL && options->long_name != NULL; options++) {
-        if ((options->flags & G_OPTION_FLAG_HIDDEN) != 0) continue;
-        g_autofree char *name = g_strconcat("--", options->long_name, NULL);
-        offer(name, options->description);
+    for (; option->name != NULL; option++) {
+        g_autofree char *name = g_strconcat("--", option->name, NULL);
+        if (option->help != NULL) offer(prefix, name, option->help);
     }
 }
 
-static bool is_option(const GOptionEntry *option, const char *word)
+/* The commands of one word if `family` is NULL; else the second words after `family`. */
+static void offer_commands(const char *prefix, const char *family)
 {
-    const char short_name[] = {'-', option->short_name, '\0'};
-    return (g_str_has_prefix(word, "--") && strcmp(word + 2, option->long_name) == 0) ||
-           (option->short_name != 0 && strcmp(word, short_name) == 0);
+    for (size_t i = 0; commands[i] != NULL; i++) {
+        g_auto(GStrv) words = g_strsplit(commands[i]->name, " ", 2);
+        bool has_two = words[1] != NULL;
+        if (commands[i]->summary != NULL && g_strcmp0(has_two ? words[0] : NULL, family) == 0)
+            offer(prefix, words[has_two], commands[i]->summary);
+    }
 }
 
-static bool takes_value(const GOptionEntry *options, const char *word)
-{
-    for (; options != NULL && options->long_name != NULL; options++)
-        if (is_option(options, word)) return options->arg != G_OPTION_ARG_NONE;
-    return false;
-}
-
-/* The argument at `place` of a usage such as "NAME [NODE] [OPTION...]"; the last may be repeated.
- */
-static void find_argument(const char *usage, int place)
+/* The kind of the argument at `position` of a usage such as "NAME... [NODE] [OPTION...]", for
+ * g_free; NULL if there is none. */
+static char *argument_kind(const char *usage, int position)
 {
     g_auto(GStrv) arguments = g_strsplit(usage, " ", -1);
     for (char **argument = arguments; *argument != NULL; argument++) {
         const char *name = *argument + strspn(*argument, "[");
         size_t size = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
         if (size == 0 || g_str_has_prefix(name, "OPTION")) continue;
-        if (place-- > 0 && !g_str_has_prefix(name + size, "...")) continue;
-        g_strlcpy(what, name, MIN(size + 1, sizeof what));
-        return;
+        if (position-- <= 0 || g_str_has_prefix(name + size, "...")) return g_strndup(name, size);
     }
+    return NULL;
 }
 
-static void complete(const char *name, const struct command_line *line)
+/* The list that has the names of this kind, for g_free; NULL if there is none. */
+static char *list_path(const char *kind, const char *prefix)
 {
-    (void)name;
-    const GOptionEntry *common = line->plain ? NULL : global_entries;
-    int place = 0;
-    bool value = false;
-    for (int i = 0; i < word_count; i++) {
-        if (!value && words[i][0] != '-') place++;
-        value = !value && (takes_value(line->options, words[i]) || takes_value(common, words[i]));
-    }
-    if (value) return;
-    if (last[0] == '-') {
-        offer_options(line->options);
-        offer_options(common);
-        offer("--help", "Show this help");
-    } else {
-        find_argument(line->usage, place);
-    }
+    if (g_strcmp0(kind, "NAME") == 0) return api_path("/v1/children?prefix=", prefix, "");
+    if (g_strcmp0(kind, "NODE") == 0) return g_strdup("/v1/nodes");
+    if (g_strcmp0(kind, "DEPLOYMENT") == 0) return g_strdup("/v1/deployments");
+    if (g_strcmp0(kind, "GROUP") == 0) return g_strdup("/v1/groups");
+    return NULL;
 }
 
-static void offer_commands(const char *first)
+static int offer_names(const char *prefix, const char *kind)
 {
-    size_t size = first == NULL ? 0 : strlen(first);
-    for (const struct command *command = commands; command->name != NULL; command++) {
-        const char *name = command->name, *space = strchr(name, ' ');
-        if (command->summary == NULL || (space != NULL) != (first != NULL)) continue;
-        if (first == NULL) offer(name, command->summary);
-        else if (strncmp(name, first, size) == 0 && name[size] == ' ')
-            offer(space + 1, command->summary);
-    }
-}
-
-/* The names that the cluster has. */
-static int offer_names(void)
-{
-    g_autofree char *prefix = g_strconcat("--prefix=", last, NULL);
-    char *children[] = {(char *)"ps", (char *)"--output=name", prefix, NULL};
+    g_autofree char *path = list_path(kind, prefix);
+    if (path == NULL) return EXIT_DONE;
     alarm(SERVER_LIMIT_S);
-    if (strcmp(what, "NAME") == 0) return list_command(3, children);
-    char *others[] = {(char *)"list", (char *)"--output=name", NULL};
-    if (strcmp(what, "NODE") == 0) return nodes_command(2, others);
-    if (strcmp(what, "DEPLOYMENT") == 0) return deployments_command(2, others);
-    if (strcmp(what, "GROUP") == 0) return groups_command(2, others);
-    return EXIT_DONE;
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    global_options.output = OUTPUT_NAME;
+    return api == NULL ? exit_code : show_list(api, &(struct listing){.path = path});
 }
 
-int complete_command(int argc, char **argv)
+/* `words` are those between the command's name and `prefix`. */
+static int offer_for_command(const char *prefix, const struct command *command, char *const *words)
 {
-    static char nothing[] = "";
-    char *none[] = {nothing, nothing, NULL};
-    if (argc < 2) {
-        argc = 2;
-        argv = none;
+    g_autofree struct cli_option *own = command_options(command);
+    g_autofree struct cli_option *options = options_join(own, command_global_options(command));
+    int position = 0;
+    bool is_value = false;
+    for (; *words != NULL; words++) {
+        if (!is_value && **words != '-') position++;
+        is_value = !is_value && options_need_value(options, *words);
     }
-    last = argv[argc - 1];
-    int first = global_options_end(argc, argv), command_words, ignored;
-    if (first >= argc - 1) {
-        if (last[0] == '-') offer_options(global_entries);
-        else offer_commands(NULL);
+    if (is_value) return EXIT_DONE;
+    if (prefix[0] == '-') {
+        offer_options(prefix, options);
+        offer(prefix, "--help", "Show this help");
         return EXIT_DONE;
     }
-    global_options_parse(first, argv, "", &ignored); /* the names are those of --server */
-    argv[argc - 1] = NULL;                           /* not yet a part of the command's name */
-    const struct command *command = command_find(argv + first, &command_words);
-    if (command == NULL) return EXIT_DONE;
-    if (first + 1 == argc - 1) offer_commands(command->name);
-    words = argv + first + command_words;
-    word_count = argc - 1 - first - command_words;
-    char *asks[] = {(char *)command->name, (char *)"--help", NULL};
-    command_help = complete;
-    command->run(2, asks);
-    return offer_names();
+    g_autofree char *kind = argument_kind(command->usage, position);
+    return offer_names(prefix, kind);
 }
+
+static int run_complete(const struct invocation *call)
+{
+    /* The words before the last one, as the argv of a command line. */
+    int argc = MAX(call->count, 1);
+    g_autofree char **argv = g_new0(char *, (size_t)argc + 1);
+    argv[0] = (char *)"brood";
+    memcpy(argv + 1, call->arguments, (size_t)(argc - 1) * sizeof *argv);
+    const char *prefix = call->count > 0 ? call->arguments[call->count - 1] : "";
+    int first = global_options_end(argc, argv);
+    if (first == argc) {
+        if (prefix[0] == '-') offer_options(prefix, global_option_table);
+        else offer_commands(prefix, NULL);
+        return EXIT_DONE;
+    }
+    global_options_parse(first, argv, NULL); /* the names are those of --server */
+    struct invocation typed = {0};
+    int words = command_find(argv + first, &typed);
+    if (words == 0) return EXIT_DONE;
+    if (first + 1 == argc) offer_commands(prefix, typed.name);
+    return offer_for_command(prefix, typed.command, argv + first + words);
+}
+
+const struct command complete_command = {
+    .name = "complete",
+    .usage = "[WORD...]",
+    .description = "Prints the completions of the last word of a command line.",
+    .api = API_NONE,
+    .is_unparsed = true,
+    .run = run_complete,
+};

@@ -1,5 +1,4 @@
 /* deployments: list, show, watch, pause, resume, abort; rollback. */
-#include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
@@ -7,86 +6,85 @@
 #include <stdio.h>
 #include <string.h>
 
-static char *option_owner, *option_supervisor, *option_timeout;
-static gboolean option_wait, option_no_wait;
+static struct {
+    char *owner, *supervisor;
+    bool wait, no_wait;
+    int64_t timeout_ms; /* -1: not given */
+} options = {.timeout_ms = -1};
 
-static const GOptionEntry filter_options[] = {
-    {"owner", 0, 0, G_OPTION_ARG_FILENAME, &option_owner, "Deployments of this owner", "OWNER"},
-    {"supervisor", 0, 0, G_OPTION_ARG_FILENAME, &option_supervisor,
-     "Deployments of this supervisor", "NAME"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option filter_options[] = {
+    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Deployments of this owner"},
+    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Deployments of this supervisor"},
+    {0},
 };
 
-static const GOptionEntry wait_options[] = {
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until the rollout has ended (default)",
-     NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return once the request is accepted",
-     NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait (default: the rollout's own deadline decides)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+#define TIMEOUT_OPTION                                                                             \
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),                                         \
+     "Maximum time to wait (default: the rollout's own deadline decides)"}
+
+static const struct cli_option watch_options[] = {TIMEOUT_OPTION, {0}};
+
+static const struct cli_option wait_options[] = {
+    {"wait", 'w', OPTION_FLAG(&options.wait), "Wait until the rollout has ended (default)"},
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the request is accepted"},
+    TIMEOUT_OPTION,
+    {0},
 };
-static const GOptionEntry *const timeout_option = wait_options + 2;
 
 /* ---------------------------------------------------------------- reading */
 
 static char *list_path(void)
 {
     GString *path = g_string_new("/v1/deployments");
-    if (option_owner != NULL)
-        g_string_append_uri_escaped(g_string_append(path, "?owner="), option_owner, NULL, FALSE);
-    if (option_supervisor != NULL) {
-        g_string_append(path, option_owner != NULL ? "&supervisor=" : "?supervisor=");
-        g_string_append_uri_escaped(path, option_supervisor, NULL, FALSE);
+    if (options.owner != NULL)
+        g_string_append_uri_escaped(g_string_append(path, "?owner="), options.owner, NULL, FALSE);
+    if (options.supervisor != NULL) {
+        g_string_append(path, options.owner != NULL ? "&supervisor=" : "?supervisor=");
+        g_string_append_uri_escaped(path, options.supervisor, NULL, FALSE);
     }
     return g_string_free(path, FALSE);
 }
 
-/* From `deployment` on, to the end of its list. */
-static void print_rows(const cJSON *deployment)
+static void cell_rollout_state(struct table *table, const cJSON *deployment)
 {
-    static const char *const headings[] = {"ID", "STATE",  "DONE",    "AGE",    "SUPERVISOR",
-                                           "BY", "COMMIT", "MESSAGE", "REASON", NULL};
-    struct table *table = table_new(headings);
-    for (; deployment != NULL; deployment = deployment->next) {
-        g_autofree char *age =
-            age_text(json_text(deployment, "created_at"), (int64_t)clock_wall_ms());
-        int exit_code = rollout_exit_code(deployment, false);
-        table_add(table, json_text(deployment, "id"));
-        table_add_coloured(table, rollout_state(deployment),
-                           exit_code == EXIT_DONE         ? 32
-                           : exit_code == ROLLOUT_GOES_ON ? 33
-                                                          : 31);
-        table_add_format(table, "%.0f/%.0f", json_number(deployment, "done"),
-                         json_number(deployment, "total"));
-        table_add(table, age);
-        table_add(table, json_text(deployment, "supervisor"));
-        show_add_origin(table, deployment);
-        table_add(table, json_text(deployment, "reason"));
-    }
-    show_table(table);
+    int exit_code = rollout_exit_code(deployment, false);
+    unsigned colour = exit_code == EXIT_DONE ? 32 : exit_code == ROLLOUT_GOES_ON ? 33 : 31;
+    table_add_coloured(table, rollout_state(deployment), colour);
 }
 
-static void print_list(const cJSON *items)
+static void cell_progress(struct table *table, const cJSON *deployment)
 {
-    print_rows(cJSON_GetArrayItem(items, 0));
+    table_add_format(table, "%.0f/%.0f", json_number(deployment, "done"),
+                     json_number(deployment, "total"));
 }
+
+static const struct column deployment_columns[] = {
+    {"ID", "id", cell_text},
+    {"STATE", NULL, cell_rollout_state},
+    {"DONE", NULL, cell_progress},
+    {"AGE", "created_at", cell_age},
+    {"SUPERVISOR", "supervisor", cell_text},
+    {"BY", NULL, cell_author},
+    {"COMMIT", "git_sha", cell_commit},
+    {"MESSAGE", "message", cell_first_line},
+    {"REASON", "reason", cell_text},
+    {0},
+};
+
+static const struct column step_columns[] = {
+    {"NAME", "name", cell_text},
+    {"ACTION", "action", cell_text},
+    {"STATE", "state", cell_text},
+    {"REASON", "reason", cell_text},
+    {0},
+};
 
 static void print_details(const cJSON *deployment)
 {
-    static const char *const headings[] = {"NAME", "ACTION", "STATE", "REASON", NULL};
-    struct table *table = table_new(headings);
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, json_member(deployment, "children"))
-    {
-        table_add(table, json_text(child, "name"));
-        table_add(table, json_text(child, "action"));
-        table_add(table, json_text(child, "state"));
-        table_add(table, json_text(child, "reason"));
-    }
-    print_rows(deployment);
+    g_autoptr(cJSON) one = cJSON_CreateArrayReference(deployment);
+    show_table(columns_table(deployment_columns, one));
     putchar('\n');
-    show_table(table);
+    show_table(columns_table(step_columns, json_member(deployment, "children")));
     g_autofree char *failures = rollout_failures(deployment);
     if (*failures != '\0') printf("\n%s", failures);
 }
@@ -99,27 +97,29 @@ static void print_for_scripts(const cJSON *deployment)
     if (global_options.output == OUTPUT_NAME) puts(json_text_or_empty(deployment, "id"));
 }
 
-int deployments_command(int argc, char **argv)
+static int run_deployments(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[DEPLOYMENT] [OPTION...]",
-        .summary = "Lists the deployments, newest first; or shows one, with its children and the\n"
-                   "last output of those that have failed.",
-        .options = filter_options,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     g_autofree char *path =
-        line.count == 0 ? list_path() : api_path("/v1/deployments/", line.arguments[0], "");
-    if (line.count == 0) return show_list(path, "items", print_list);
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
+        call->count == 0 ? list_path() : api_path("/v1/deployments/", call->arguments[0], "");
+    if (call->count == 0)
+        return show_list(call->api, &(struct listing){.path = path, .columns = deployment_columns});
     reply_autoclear struct reply reply = {0};
-    if (!api_get(api, path, &reply)) return reply_fail(&reply);
+    if (!api_get(call->api, path, &reply)) return reply_fail(&reply);
     if (output_is_for_people()) print_details(reply.json);
     print_for_scripts(reply.json);
     return EXIT_DONE;
 }
+
+const struct command deployments_command = {
+    .name = "deployments",
+    .summary = "List the deployments, or show one",
+    .usage = "[DEPLOYMENT] [OPTION...]",
+    .description = "Lists the deployments, newest first; or shows one, with its children and the\n"
+                   "last output of those that have failed.",
+    .arguments = {0, 1},
+    .options = {filter_options},
+    .run = run_deployments,
+};
 
 /* ---------------------------------------------------------------- steering */
 
@@ -140,8 +140,9 @@ static int watch(struct api *api, char **ids, char **returning, int64_t deadline
 }
 
 /* POSTs `action` to each, and watches the deployments that the servers answer with. */
-static int steer(struct api *api, char **ids, const char *action, int64_t deadline_ms)
+static int steer(struct api *api, char **ids, const char *action, bool waits)
 {
+    int64_t deadline_ms = rollout_deadline(options.timeout_ms);
     g_auto(GStrv) answered = g_new0(char *, g_strv_length(ids) + 1);
     for (size_t i = 0; ids[i] != NULL; i++) {
         g_autofree char *path = api_path("/v1/deployments/", ids[i], action);
@@ -151,57 +152,71 @@ static int steer(struct api *api, char **ids, const char *action, int64_t deadli
         answered[i] = g_strdup(json_text_or_empty(reply.json, "id"));
         if (output_is_for_people() && strcmp(answered[i], ids[i]) != 0)
             printf("%s takes back %s\n", answered[i], ids[i]);
-        if (!option_no_wait) continue;
+        if (waits) continue;
         if (output_is_for_people()) printf("%s: %s\n", answered[i], rollout_state(reply.json));
         print_for_scripts(reply.json);
     }
-    if (option_no_wait) return EXIT_DONE;
+    if (!waits) return EXIT_DONE;
     return watch(api, answered, strcmp(action, "/rollback") == 0 ? ids : NULL, deadline_ms);
 }
 
-/* `action` NULL: it only watches. `options` NULL: it does not wait. */
-static int steer_command(int argc, char **argv, const char *action, const GOptionEntry *options,
-                         const char *summary)
+static int run_deployments_watch(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    int64_t deadline_ms = 0;
-    struct command_line line = {.usage = "DEPLOYMENT... [OPTION...]",
-                                .summary = summary,
-                                .options = options,
-                                .arguments_min = 1,
-                                .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!rollout_deadline(option_timeout, &deadline_ms)) return EXIT_USAGE;
-    if (options == NULL) option_no_wait = TRUE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    return action == NULL ? watch(api, line.arguments, NULL, deadline_ms)
-                          : steer(api, line.arguments, action, deadline_ms);
+    return watch(call->api, call->arguments, NULL, rollout_deadline(options.timeout_ms));
 }
 
-int deployments_watch_command(int argc, char **argv)
+const struct command deployments_watch_command = {
+    .name = "deployments watch",
+    .summary = "Follow a rollout to its end",
+    .usage = "DEPLOYMENT... [OPTION...]",
+    .description = "Follows a rollout to its end, and exits as 'brood apply --wait' does.",
+    .arguments = {1, UNLIMITED},
+    .options = {watch_options},
+    .run = run_deployments_watch,
+};
+
+static int run_deployments_pause(const struct invocation *call)
 {
-    return steer_command(argc, argv, NULL, timeout_option,
-                         "Follows a rollout to its end, and exits as 'brood apply --wait' does.");
+    return steer(call->api, call->arguments, "/pause", false);
 }
 
-int deployments_pause_command(int argc, char **argv)
+const struct command deployments_pause_command = {
+    .name = "deployments pause",
+    .summary = "Pause a rollout",
+    .usage = "DEPLOYMENT... [OPTION...]",
+    .description = "Replaces no further child until the rollout is resumed.",
+    .arguments = {1, UNLIMITED},
+    .run = run_deployments_pause,
+};
+
+static int run_deployments_resume(const struct invocation *call)
 {
-    return steer_command(argc, argv, "/pause", NULL,
-                         "Replaces no further child until the rollout is resumed.");
+    return steer(call->api, call->arguments, "/resume", !options.no_wait);
 }
 
-int deployments_resume_command(int argc, char **argv)
+const struct command deployments_resume_command = {
+    .name = "deployments resume",
+    .summary = "Resume a paused rollout",
+    .usage = "DEPLOYMENT... [OPTION...]",
+    .description = "Goes on with a paused rollout, and exits as 'brood apply --wait' does.",
+    .arguments = {1, UNLIMITED},
+    .options = {wait_options},
+    .run = run_deployments_resume,
+};
+
+static int run_deployments_abort(const struct invocation *call)
 {
-    return steer_command(argc, argv, "/resume", wait_options,
-                         "Goes on with a paused rollout, and exits as 'brood apply --wait' does.");
+    return steer(call->api, call->arguments, "/abort", false);
 }
 
-int deployments_abort_command(int argc, char **argv)
-{
-    return steer_command(argc, argv, "/abort", NULL,
-                         "Ends a rollout where it is. Each child keeps the spec that it has now.");
-}
+const struct command deployments_abort_command = {
+    .name = "deployments abort",
+    .summary = "End a rollout where it is",
+    .usage = "DEPLOYMENT... [OPTION...]",
+    .description = "Ends a rollout where it is. Each child keeps the spec that it has now.",
+    .arguments = {1, UNLIMITED},
+    .run = run_deployments_abort,
+};
 
 /* ---------------------------------------------------------------- rollback */
 
@@ -237,7 +252,7 @@ static int find_latest(const cJSON *deployments, char **ids)
     return latest != NULL ? EXIT_DONE : command_fail(EXIT_NOT_FOUND, "there is no such deployment");
 }
 
-static int roll_back_latest(struct api *api, int64_t deadline_ms)
+static int roll_back_latest(struct api *api)
 {
     g_autofree char *path = list_path();
     reply_autoclear struct reply reply = {0};
@@ -247,29 +262,27 @@ static int roll_back_latest(struct api *api, int64_t deadline_ms)
     if (exit_code != EXIT_DONE) return exit_code;
     if (ids[0] == NULL)
         return command_fail(EXIT_CONFLICT, "the latest release is rolled back already");
-    return steer(api, ids, "/rollback", deadline_ms);
+    return steer(api, ids, "/rollback", !options.no_wait);
 }
 
-int rollback_command(int argc, char **argv)
+static int run_rollback(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    int64_t deadline_ms = 0;
-    g_autofree GOptionEntry *options = options_join(filter_options, wait_options);
-    struct command_line line = {
-        .usage = "DEPLOYMENT... | --owner OWNER | --supervisor NAME [OPTION...]",
-        .summary =
-            "Takes a deployment back, whether it is under way or has ended, and exits with 0\n"
-            "once the former specs run. --owner and --supervisor mean their latest release.\n"
-            "One child can also return to any generation that is kept:\n\n"
-            "  brood history web 3 | brood apply -f - --wait",
-        .options = options,
-        .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if ((line.count > 0) == (option_owner != NULL || option_supervisor != NULL))
-        return command_fail(EXIT_USAGE, "usage: brood rollback %s", line.usage);
-    if (!rollout_deadline(option_timeout, &deadline_ms)) return EXIT_USAGE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    return line.count > 0 ? steer(api, line.arguments, "/rollback", deadline_ms)
-                          : roll_back_latest(api, deadline_ms);
+    if ((call->count > 0) == (options.owner != NULL || options.supervisor != NULL))
+        return command_fail_usage(call);
+    return call->count > 0 ? steer(call->api, call->arguments, "/rollback", !options.no_wait)
+                           : roll_back_latest(call->api);
 }
+
+const struct command rollback_command = {
+    .name = "rollback",
+    .summary = "Take a deployment back",
+    .usage = "DEPLOYMENT... | --owner OWNER | --supervisor NAME [OPTION...]",
+    .description =
+        "Takes a deployment back, whether it is under way or has ended, and exits with 0\n"
+        "once the former specs run. --owner and --supervisor mean their latest release.\n"
+        "One child can also return to any generation that is kept:\n\n"
+        "  brood history web 3 | brood apply -f - --wait",
+    .arguments = {0, UNLIMITED},
+    .options = {filter_options, wait_options},
+    .run = run_rollback,
+};

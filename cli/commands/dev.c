@@ -357,76 +357,81 @@ static int dev_run(const struct dev_settings *settings, const char *program)
 
 /* ---------------------------------------------------------------- the command line */
 
-static int option_servers = 1, option_agents = 1, option_http_port = HTTP_PORT_DEFAULT;
-static gint64 option_lease_ms = LEASE_DEFAULT_MS;
-static char *option_election_ms;
-static char *option_data_dir;
-static gboolean option_no_restart;
+static struct {
+    int servers, agents, http_port;
+    char *data_dir, *election_ms;
+    int64_t lease_ms;
+    bool no_restart;
+} options = {
+    .servers = 1, .agents = 1, .http_port = HTTP_PORT_DEFAULT, .lease_ms = LEASE_DEFAULT_MS};
 
-static const GOptionEntry options[] = {
-    {"servers", 0, 0, G_OPTION_ARG_INT, &option_servers, "Number of servers (default: 1)", "N"},
-    {"agents", 0, 0, G_OPTION_ARG_INT, &option_agents,
-     "Number of agents, named n1, n2, ... (default: 1)", "N"},
-    {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir,
-     "Keep data here between runs (default: a temporary directory, removed on exit)", "DIR"},
-    {"http-port", 0, 0, G_OPTION_ARG_INT, &option_http_port,
-     "HTTP port of the first server; each further one adds 10 (default: 4700)", "PORT"},
-    {"lease-ms", 0, 0, G_OPTION_ARG_INT64, &option_lease_ms, "Node lease duration (default: 3000)",
-     "MS"},
-    {"election-ms", 0, 0, G_OPTION_ARG_STRING, &option_election_ms,
-     "Election timeout of the servers; raise it on a slow machine", "MS"},
-    {"no-restart", 0, 0, G_OPTION_ARG_NONE, &option_no_restart,
-     "Do not restart servers and agents that die, to try out failures", NULL},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option dev_options[] = {
+    {"servers", 0, OPTION_NUMBER(&options.servers, "N"), "Number of servers (default: 1)"},
+    {"agents", 0, OPTION_NUMBER(&options.agents, "N"),
+     "Number of agents, named n1, n2, ... (default: 1)"},
+    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+     "Keep data here between runs (default: a temporary directory, removed on exit)"},
+    {"http-port", 0, OPTION_NUMBER(&options.http_port, "PORT"),
+     "HTTP port of the first server; each further one adds 10 (default: 4700)"},
+    {"lease-ms", 0, OPTION_NUMBER(&options.lease_ms, "MS"), "Node lease duration (default: 3000)"},
+    {"election-ms", 0, OPTION_TEXT(&options.election_ms, "MS"),
+     "Election timeout of the servers; raise it on a slow machine"},
+    {"no-restart", 0, OPTION_FLAG(&options.no_restart),
+     "Do not restart servers and agents that die, to try out failures"},
+    {0},
 };
 
-static bool options_check(void)
+static bool check_options(void)
 {
-    if (option_servers < 1 || option_servers > 9) {
+    if (options.servers < 1 || options.servers > 9) {
         command_fail(EXIT_USAGE, "--servers: 1 to 9; odd numbers survive more losses");
         return false;
     }
-    if (option_agents < 0 || option_agents > DEV_UNITS_MAX) {
+    if (options.agents < 0 || options.agents > DEV_UNITS_MAX) {
         command_fail(EXIT_USAGE, "--agents: 0 to %d", DEV_UNITS_MAX);
         return false;
     }
-    int blocks = MAX(option_servers, option_agents);
-    if (option_http_port < 1 || option_http_port + DEV_BLOCK * blocks > 65535) {
+    int blocks = MAX(options.servers, options.agents);
+    if (options.http_port < 1 || options.http_port + DEV_BLOCK * blocks > 65535) {
         command_fail(EXIT_USAGE, "--http-port: from %d on there is no room for all ports",
-                     option_http_port);
+                     options.http_port);
         return false;
     }
     return true;
 }
 
-int dev_command(int argc, char **argv)
+static int run_dev(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary = "Runs a development cluster on this machine until you press Ctrl-C.",
-        .options = options,
-        .plain = true};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!options_check()) return EXIT_USAGE;
+    (void)call;
+    if (!check_options()) return EXIT_USAGE;
     g_autoptr(GError) error = NULL;
     g_autofree char *program = g_file_read_link("/proc/self/exe", &error);
     if (program == NULL) return command_fail(EXIT_FAILED, "find this program: %s", error->message);
-    bool temporary = option_data_dir == NULL;
+    bool temporary = options.data_dir == NULL;
     g_autofree char *directory = temporary ? g_dir_make_tmp("brood-dev-XXXXXX", &error)
-                                           : g_canonicalize_filename(option_data_dir, NULL);
+                                           : g_canonicalize_filename(options.data_dir, NULL);
     if (directory == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     if (g_mkdir_with_parents(directory, 0755) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", directory, g_strerror(errno));
-    struct dev_settings settings = {.servers = (unsigned)option_servers,
-                                    .agents = (unsigned)option_agents,
-                                    .http_port = (unsigned)option_http_port,
-                                    .lease_ms = option_lease_ms,
-                                    .election_ms = option_election_ms,
+    struct dev_settings settings = {.servers = (unsigned)options.servers,
+                                    .agents = (unsigned)options.agents,
+                                    .http_port = (unsigned)options.http_port,
+                                    .lease_ms = options.lease_ms,
+                                    .election_ms = options.election_ms,
                                     .directory = directory,
-                                    .restarts = !option_no_restart};
-    exit_code = dev_run(&settings, program);
+                                    .restarts = !options.no_restart};
+    int exit_code = dev_run(&settings, program);
     if (temporary && !folder_remove(directory, &error))
         command_fail(EXIT_FAILED, "%s", error->message);
     return exit_code;
 }
+
+const struct command dev_command = {
+    .name = "dev",
+    .summary = "Run a development cluster on this machine",
+    .usage = "[OPTION...]",
+    .description = "Runs a development cluster on this machine until you press Ctrl-C.",
+    .options = {dev_options},
+    .api = API_NONE,
+    .run = run_dev,
+};

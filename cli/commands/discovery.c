@@ -4,7 +4,6 @@
 #include "base/fail_errno.h"
 #include "base/log.h"
 #include "base/new_file.h"
-#include "cli/api.h"
 #include "cli/command.h"
 #include "discovery/decide/template.h"
 #include "discovery/dns_server.h"
@@ -20,6 +19,15 @@
 #define RETRY_FIRST_MS 1000
 #define RETRY_MAX_MS 30000
 #define FOR_EVER (-1)
+#define MAX_STALE_DEFAULT_MS 86400000 /* RFC 8767 suggests one to three days */
+
+static struct {
+    char *listen, *pid_file, *signal;
+    int64_t max_stale_ms, interval_ms, timeout_ms;
+    bool once;
+    int64_t ttl_ms; /* -1: not given */
+} options = {
+    .ttl_ms = -1, .max_stale_ms = MAX_STALE_DEFAULT_MS, .interval_ms = 1000, .timeout_ms = 30000};
 
 /* Static, because the loop closes them after the command has returned. */
 static uv_signal_t terminate, interrupt;
@@ -71,42 +79,24 @@ static bool await(const bool *happened, int64_t limit_ms)
 
 /* ---------------------------------------------------------------- dns */
 
-#define MAX_STALE_DEFAULT_MS 86400000 /* RFC 8767 suggests one to three days */
+static const struct cli_option dns_options[] = {
+    {"listen", 0, OPTION_TEXT(&options.listen, "IP:PORT"),
+     "Listen address for UDP and TCP (default: " LISTEN_DEFAULT ")"},
+    {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
+     "How long clients may cache an answer (default: the cluster's lease)"},
+    {"max-stale", 0, OPTION_DURATION(&options.max_stale_ms),
+     "How long to answer from memory without servers (default: 24h; 0: no limit)"},
+    {0},
+};
 
-static char *option_listen, *option_ttl, *option_max_stale;
-
-static const GOptionEntry dns_options[] = {
-    {"listen", 0, 0, G_OPTION_ARG_FILENAME, &option_listen,
-     "Listen address for UDP and TCP (default: " LISTEN_DEFAULT ")", "IP:PORT"},
-    {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &option_ttl,
-     "How long clients may cache an answer (default: the cluster's lease)", "DURATION"},
-    {"max-stale", 0, 0, G_OPTION_ARG_FILENAME, &option_max_stale,
-     "How long to answer from memory without servers (default: 24h; 0: no limit)", "DURATION"},
-    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
-
-int dns_command(int argc, char **argv)
+static int run_dns(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary = "Answers A, AAAA and SRV queries under .brood with the names and group members\n"
-                   "that are ready. See docs/discovery.md.\n\n"
-                   "  brood dns &\n"
-                   "  dig @127.0.0.1 -p 4753 web.brood A _http._tcp.web.brood SRV",
-        .options = dns_options};
     g_autoptr(GError) error = NULL;
-    int64_t ttl_ms = -1, max_stale_ms = MAX_STALE_DEFAULT_MS;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!option_duration("ttl", option_ttl, &ttl_ms) ||
-        !option_duration("max-stale", option_max_stale, &max_stale_ms))
-        return EXIT_USAGE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    const char *listen = option_listen != NULL ? option_listen : LISTEN_DEFAULT;
+    const char *listen = options.listen != NULL ? options.listen : LISTEN_DEFAULT;
     log_start("dns");
-    struct view_options servers = service_begin(api);
-    servers.max_stale_ms = (uint64_t)max_stale_ms;
-    struct dns_server *server = dns_server_open(servers, listen, ttl_ms, &error);
+    struct view_options servers = service_begin(call->api);
+    servers.max_stale_ms = (uint64_t)options.max_stale_ms;
+    struct dns_server *server = dns_server_open(servers, listen, options.ttl_ms, &error);
     if (server != NULL) {
         g_message("serving .brood on %s", listen);
         brood_notify("READY=1");
@@ -117,22 +107,32 @@ int dns_command(int argc, char **argv)
     return error == NULL ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);
 }
 
+const struct command dns_command = {
+    .name = "dns",
+    .summary = "Serve names and groups by DNS",
+    .usage = "[OPTION...]",
+    .description = "Answers A, AAAA and SRV queries under .brood with the names and group members\n"
+                   "that are ready. See docs/discovery.md.\n\n"
+                   "  brood dns &\n"
+                   "  dig @127.0.0.1 -p 4753 web.brood A _http._tcp.web.brood SRV",
+    .options = {dns_options},
+    .run = run_dns,
+};
+
 /* ---------------------------------------------------------------- template */
 
-static char *option_pid_file, *option_signal, *option_interval, *option_timeout;
-static gboolean option_once;
-
-static const GOptionEntry template_options[] = {
-    {"once", 0, 0, G_OPTION_ARG_NONE, &option_once, "Write the file and exit", NULL},
-    {"pid-file", 0, 0, G_OPTION_ARG_FILENAME, &option_pid_file,
-     "After each change, signal the process whose id is in this file", "FILE"},
-    {"signal", 0, 0, G_OPTION_ARG_FILENAME, &option_signal,
-     "The signal for --pid-file (default: SIGHUP)", "SIGNAL"},
-    {"interval", 0, 0, G_OPTION_ARG_FILENAME, &option_interval,
-     "Minimum time between two changes (default: 1s)", "DURATION"},
-    {"timeout", 0, 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Time limit for COMMAND, and with --once for the servers (default: 30s)", "DURATION"},
-    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
+static const struct cli_option template_options[] = {
+    {"once", 0, OPTION_FLAG(&options.once), "Write the file and exit"},
+    {"pid-file", 0, OPTION_TEXT(&options.pid_file, "FILE"),
+     "After each change, signal the process whose id is in this file"},
+    {"signal", 0, OPTION_TEXT(&options.signal, "SIGNAL"),
+     "The signal for --pid-file (default: SIGHUP)"},
+    {"interval", 0, OPTION_DURATION(&options.interval_ms),
+     "Minimum time between two changes (default: 1s)"},
+    {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
+     "Time limit for COMMAND, and with --once for the servers (default: 30s)"},
+    {0},
+};
 
 struct writer {
     struct text_template *parsed;
@@ -140,7 +140,6 @@ struct writer {
     const char *path;
     char **command; /* NULL: none */
     int signal;
-    int64_t interval_ms, timeout_ms;
     bool heard;     /* since the last rendering */
     bool must_tell; /* the file's reader may not have the present text */
     GString *text, *notes;
@@ -201,12 +200,12 @@ static bool send_signal(const struct writer *writer, GError **error)
 {
     g_autofree char *text = NULL;
     gint64 pid;
-    if (!g_file_get_contents(option_pid_file, &text, NULL, error)) return false;
+    if (!g_file_get_contents(options.pid_file, &text, NULL, error)) return false;
     /* 0 and below would mean many processes. */
     if (!g_ascii_string_to_signed(g_strstrip(text), 10, 1, G_MAXINT, &pid, NULL))
-        return error_set(error, ERROR_INVALID, "'%s' holds no process id", option_pid_file);
+        return error_set(error, ERROR_INVALID, "'%s' holds no process id", options.pid_file);
     return kill((pid_t)pid, writer->signal) == 0 ||
-           fail_errno(error, "signal the process in", option_pid_file);
+           fail_errno(error, "signal the process in", options.pid_file);
 }
 
 struct command_run {
@@ -231,22 +230,22 @@ static bool run_after(const struct writer *writer, GError **error)
     uv_stdio_container_t streams[] = {{.flags = UV_IGNORE},
                                       {UV_INHERIT_FD, .data.fd = STDOUT_FILENO},
                                       {UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
-    const uv_process_options_t options = {.exit_cb = on_command_end,
-                                          .file = writer->command[0],
-                                          .args = writer->command,
-                                          .flags = UV_PROCESS_DETACHED, /* a group, to kill */
-                                          .stdio = streams,
-                                          .stdio_count = G_N_ELEMENTS(streams)};
+    const uv_process_options_t spawn = {.exit_cb = on_command_end,
+                                        .file = writer->command[0],
+                                        .args = writer->command,
+                                        .flags = UV_PROCESS_DETACHED, /* a group, to kill */
+                                        .stdio = streams,
+                                        .stdio_count = G_N_ELEMENTS(streams)};
     struct command_run *run = g_new0(struct command_run, 1);
     run->process.data = run;
-    int code = uv_spawn(limit.loop, &run->process, &options);
+    int code = uv_spawn(limit.loop, &run->process, &spawn);
     const char *why = code != 0 ? uv_strerror(code) : "it failed";
-    if (code == 0 && !await(&run->ended, writer->timeout_ms)) {
+    if (code == 0 && !await(&run->ended, options.timeout_ms)) {
         why = "it did not end in time, and was killed";
         kill(-run->process.pid, SIGKILL);
         await(&run->ended, FOR_EVER);
     }
-    if (!run->succeeded) error_set(error, ERROR_FAILED, "run '%s': %s", options.file, why);
+    if (!run->succeeded) error_set(error, ERROR_FAILED, "run '%s': %s", spawn.file, why);
     uv_close((uv_handle_t *)&run->process, on_command_closed);
     return run->succeeded;
 }
@@ -255,7 +254,7 @@ static bool run_after(const struct writer *writer, GError **error)
 static bool tell(struct writer *writer, GError **error)
 {
     if (writer->command != NULL && !run_after(writer, error)) return false;
-    if (option_pid_file != NULL && !send_signal(writer, error)) return false;
+    if (options.pid_file != NULL && !send_signal(writer, error)) return false;
     writer->must_tell = false;
     return true;
 }
@@ -263,7 +262,7 @@ static bool tell(struct writer *writer, GError **error)
 static int write_once(struct writer *writer)
 {
     g_autoptr(GError) error = NULL;
-    int64_t until_ms = monotonic_ms() + writer->timeout_ms;
+    int64_t until_ms = monotonic_ms() + options.timeout_ms;
     enum template_outcome outcome;
     while ((outcome = render(writer)) == TEMPLATE_WAITS) {
         int64_t left_ms = until_ms - monotonic_ms();
@@ -301,7 +300,7 @@ static int keep_writing(struct writer *writer)
             await(&writer->heard, left_ms);
         } else if (bring_up_to_date(writer, &error)) {
             pause_ms = retry_ms = 0;
-            await(&is_stopping, writer->interval_ms);
+            await(&is_stopping, options.interval_ms);
         } else if (error == NULL) {
             await(&writer->heard, FOR_EVER);
         } else {
@@ -309,63 +308,47 @@ static int keep_writing(struct writer *writer)
             retry_ms = monotonic_ms() + pause_ms;
             g_string_assign(failed, writer->text->str);
             g_warning("%s; trying again", error->message);
-            await(&is_stopping, writer->interval_ms);
+            await(&is_stopping, options.interval_ms);
         }
     }
     return EXIT_DONE;
 }
 
 /* Returns an exit code. */
-static int read_arguments(const struct command_line *line, struct writer *writer)
+static int read_arguments(const struct invocation *call, struct writer *writer)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *text = NULL;
     gsize size;
-    writer->path = line->count > 1 ? line->arguments[1] : NULL;
-    writer->command = line->rest != NULL && line->rest[0] != NULL ? line->rest : NULL;
-    writer->signal = option_signal != NULL ? signal_from_name(option_signal) : SIGHUP;
-    if (writer->signal == 0 || (option_signal != NULL && option_pid_file == NULL))
+    writer->path = call->count > 1 ? call->arguments[1] : NULL;
+    writer->command = call->rest != NULL && call->rest[0] != NULL ? call->rest : NULL;
+    writer->signal = options.signal != NULL ? signal_from_name(options.signal) : SIGHUP;
+    if (writer->signal == 0 || (options.signal != NULL && options.pid_file == NULL))
         return command_fail(EXIT_USAGE,
                             "--signal takes a name such as SIGUSR2, and needs --pid-file");
-    if (writer->path == NULL && (writer->command != NULL || option_pid_file != NULL))
+    if (writer->path == NULL && (writer->command != NULL || options.pid_file != NULL))
         return command_fail(EXIT_USAGE, "name the FILE to write");
-    if (g_strcmp0(writer->path, line->arguments[0]) == 0)
+    if (g_strcmp0(writer->path, call->arguments[0]) == 0)
         return command_fail(EXIT_USAGE, "FILE would replace its own TEMPLATE");
-    if (!option_duration("interval", option_interval, &writer->interval_ms) ||
-        !option_duration("timeout", option_timeout, &writer->timeout_ms))
-        return EXIT_USAGE;
-    if (!g_file_get_contents(line->arguments[0], &text, &size, &error) ||
+    if (!g_file_get_contents(call->arguments[0], &text, &size, &error) ||
         (writer->parsed = template_new(text, size, &error)) == NULL)
-        return command_fail(EXIT_USAGE, "%s: %s", line->arguments[0], error->message);
+        return command_fail(EXIT_USAGE, "%s: %s", call->arguments[0], error->message);
     return EXIT_DONE;
 }
 
-int template_command(int argc, char **argv)
+static int run_template(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "TEMPLATE [FILE] [OPTION...] [-- COMMAND...]",
-        .summary =
-            "Rewrites FILE whenever the ready members of a group change, then runs COMMAND or\n"
-            "sends a signal. Without FILE, prints the text once. See docs/discovery.md.\n\n"
-            "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
-            "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
-        .options = template_options,
-        .arguments_min = 1,
-        .arguments_max = 2,
-        .has_rest = true};
-    struct writer writer = {.interval_ms = 1000, .timeout_ms = 30000};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL || (exit_code = read_arguments(&line, &writer)) != EXIT_DONE) return exit_code;
-    struct view_options servers = service_begin(api);
+    struct writer writer = {0};
+    int exit_code = read_arguments(call, &writer);
+    if (exit_code != EXIT_DONE) return exit_code;
+    struct view_options servers = service_begin(call->api);
     servers.updated = on_heard;
     servers.data = &writer;
     struct view *view = view_open(&servers);
     writer.source = view_source(view);
     writer.text = g_string_new(NULL);
     writer.notes = g_string_new(NULL);
-    exit_code = option_once || writer.path == NULL ? write_once(&writer) : keep_writing(&writer);
+    exit_code = options.once || writer.path == NULL ? write_once(&writer) : keep_writing(&writer);
     g_string_free(writer.text, TRUE);
     g_string_free(writer.notes, TRUE);
     view_close(view);
@@ -373,3 +356,18 @@ int template_command(int argc, char **argv)
     template_free(writer.parsed);
     return exit_code;
 }
+
+const struct command template_command = {
+    .name = "template",
+    .summary = "Keep a file up to date with the members of groups",
+    .usage = "TEMPLATE [FILE] [OPTION...] [-- COMMAND...]",
+    .description =
+        "Rewrites FILE whenever the ready members of a group change, then runs COMMAND or\n"
+        "sends a signal. Without FILE, prints the text once. See docs/discovery.md.\n\n"
+        "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
+        "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
+    .arguments = {1, 2},
+    .options = {template_options},
+    .has_rest = true,
+    .run = run_template,
+};

@@ -1,5 +1,4 @@
 /* events: what happened in the cluster, line by line. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>
@@ -9,18 +8,18 @@
 #define RESUME_LIMIT_MS 30000
 #define RESUME_PAUSE_MS 300
 
-static gboolean option_follow;
-static char *option_after, *option_topic, *option_name;
+static struct {
+    bool follow;
+    char *after, *topic, *name;
+} options;
 
-static const GOptionEntry events_options[] = {
-    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow, "Keep printing new events", NULL},
-    {"after", 0, 0, G_OPTION_ARG_FILENAME, &option_after, "Show only events after this index",
-     "INDEX"},
-    {"topic", 0, 0, G_OPTION_ARG_FILENAME, &option_topic,
-     "Filter by topic: child, node, cluster, supervisor, deployment, name, token or blob",
-     "TOPIC[,TOPIC]"},
-    {"name", 0, 0, G_OPTION_ARG_FILENAME, &option_name, "Filter by child or node name", "NAME"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option events_options[] = {
+    {"follow", 'f', OPTION_FLAG(&options.follow), "Keep printing new events"},
+    {"after", 0, OPTION_TEXT(&options.after, "INDEX"), "Show only events after this index"},
+    {"topic", 0, OPTION_TEXT(&options.topic, "TOPIC[,TOPIC]"),
+     "Filter by topic: child, node, cluster, supervisor, deployment, name, token or blob"},
+    {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Filter by child or node name"},
+    {0},
 };
 
 struct events {
@@ -63,15 +62,15 @@ static char *events_path(const struct events *events)
     GString *path = g_string_new("/v1/events?");
     if (events->has_after)
         g_string_append_printf(path, "after=%" G_GUINT64_FORMAT "&", events->after);
-    if (option_topic != NULL) {
-        g_autofree char *topic = encoded(option_topic);
+    if (options.topic != NULL) {
+        g_autofree char *topic = encoded(options.topic);
         g_string_append_printf(path, "topic=%s&", topic);
     }
-    if (option_name != NULL) {
-        g_autofree char *name = encoded(option_name);
+    if (options.name != NULL) {
+        g_autofree char *name = encoded(options.name);
         g_string_append_printf(path, "name=%s&", name);
     }
-    g_string_append(path, option_follow ? "follow=true" : "follow=false");
+    g_string_append(path, options.follow ? "follow=true" : "follow=false");
     return g_string_free(path, FALSE);
 }
 
@@ -80,7 +79,7 @@ static char *events_path(const struct events *events)
 static int read_events(struct api *api, struct events *events)
 {
     int64_t heard_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
-    if (option_follow) api_learn_servers(api);
+    if (options.follow) api_learn_servers(api);
     for (;;) {
         g_autofree char *path = events_path(events);
         struct question question = {.method = "GET", .path = path};
@@ -90,30 +89,32 @@ static int read_events(struct api *api, struct events *events)
         int64_t now_ms = monotonic_ms();
         if (reply.begun) heard_ms = now_ms;
         bool ended = reply.exit_code == EXIT_DONE;
-        bool resumes = option_follow && (ended || reply.exit_code == EXIT_NO_SERVER) &&
+        bool resumes = options.follow && (ended || reply.exit_code == EXIT_NO_SERVER) &&
                        now_ms - heard_ms < RESUME_LIMIT_MS;
         if (!resumes) return ended ? EXIT_DONE : reply_fail(&reply);
         g_usleep(RESUME_PAUSE_MS * 1000);
     }
 }
 
-int events_command(int argc, char **argv)
+static int run_events(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Prints cluster events, oldest first.",
-                                .options = events_options};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     struct events events = {0};
-    if (option_after != NULL) {
-        if (!g_ascii_string_to_unsigned(option_after, 10, 0, G_MAXUINT64, &events.after, NULL))
-            return command_fail(EXIT_USAGE, "--after: '%s' is not an index", option_after);
+    if (options.after != NULL) {
+        if (!g_ascii_string_to_unsigned(options.after, 10, 0, G_MAXUINT64, &events.after, NULL))
+            return command_fail(EXIT_USAGE, "--after: '%s' is not an index", options.after);
         events.has_after = true;
     }
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
     events.line = g_string_new(NULL);
-    exit_code = read_events(api, &events);
+    int exit_code = read_events(call->api, &events);
     g_string_free(events.line, TRUE);
     return exit_code;
 }
+
+const struct command events_command = {
+    .name = "events",
+    .summary = "Print cluster events",
+    .usage = "[OPTION...]",
+    .description = "Prints cluster events, oldest first.",
+    .options = {events_options},
+    .run = run_events,
+};

@@ -83,22 +83,23 @@ static void print(const cJSON *manifests)
     }
 }
 
-int export_command(int argc, char **argv)
+static int run_export(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[NAME...]",
-        .summary = "Prints the named children, or all supervisors and children, as manifests for\n"
-                   "'brood apply -f': in YAML, or in JSON with -o json. Current nodes and groups\n"
-                   "joined at run time are left out; 'brood snapshot save' saves the whole state.",
-        .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
-    exit_code =
-        line.count > 0 ? get_named(api, line.arguments, manifests) : get_all(api, manifests);
+    int exit_code = call->count > 0 ? get_named(call->api, call->arguments, manifests)
+                                    : get_all(call->api, manifests);
     manifest_vars_escape(manifests);
     if (exit_code == EXIT_DONE) print(manifests);
     return exit_code;
 }
+
+const struct command export_command = {
+    .name = "export",
+    .summary = "Print supervisors and children as manifests",
+    .usage = "[NAME...]",
+    .description = "Prints the named children, or all supervisors and children, as manifests for\n"
+                   "'brood apply -f': in YAML, or in JSON with -o json. Current nodes and groups\n"
+                   "joined at run time are left out; 'brood snapshot save' saves the whole state.",
+    .arguments = {0, UNLIMITED},
+    .run = run_export,
+};

@@ -1,5 +1,4 @@
 /* history: the generations of a child; diff: between two of them, or manifests and the cluster. */
-#include "base/clock.h"
 #include "base/message.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_set.h"
@@ -35,6 +34,13 @@ static const cJSON *find_generation(const struct reply *reply, const char *name,
     return NULL;
 }
 
+static bool parse_generation(const char *text, uint64_t *number)
+{
+    if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL)) return true;
+    command_fail(EXIT_USAGE, "--generation: '%s' is not a number", text);
+    return false;
+}
+
 static cJSON *diff_of(const cJSON *from, const cJSON *to)
 {
     return json_diff(json_member(from, "spec"), json_member(to, "spec"));
@@ -43,65 +49,63 @@ static cJSON *diff_of(const cJSON *from, const cJSON *to)
 /* ---------------------------------------------------------------- history */
 
 /* "command env/MODE": what differs from the generation before. */
-static char *changed_fields(const cJSON *generation)
+static void cell_changes(struct table *table, const cJSON *generation)
 {
-    if (generation->next == NULL) return NULL;
-    g_autoptr(cJSON) diff = diff_of(generation->next, generation);
-    GString *text = g_string_new(NULL);
+    g_autoptr(cJSON) diff = generation->next == NULL ? NULL : diff_of(generation->next, generation);
+    g_autoptr(GString) text = g_string_new(NULL);
     const cJSON *change = NULL;
-    cJSON_ArrayForEach(change, diff) g_string_append_printf(text, "%s%s", text->len > 0 ? " " : "",
-                                                            json_text(change, "field") + 1);
-    return g_string_free(text, FALSE);
-}
-
-static void print_history(struct api *api, const cJSON *generation)
-{
-    static const char *const headings[] = {"GENERATION", "AGE",     "DEPLOYMENT", "BY",
-                                           "COMMIT",     "MESSAGE", "CHANGES",    NULL};
-    struct table *table = table_new(headings);
-    for (; generation != NULL; generation = generation->next) {
-        const char *id = json_text(generation, "deployment");
-        g_autofree char *age = age_text(json_text(generation, "at"), (int64_t)clock_wall_ms());
-        g_autofree char *changes = changed_fields(generation);
-        g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
-        reply_autoclear struct reply deployment = {0};
-        if (path != NULL) api_get(api, path, &deployment); /* it may no longer be kept */
-        table_add_format(table, "%.0f", json_number(generation, "generation"));
-        table_add(table, age);
-        /* A deployment that turns back gives a child two generations. */
-        bool undoes = id != NULL && json_is(generation->next, "deployment", id);
-        if (undoes) table_add_format(table, "%s undone", id);
-        else table_add(table, id);
-        show_add_origin(table, deployment.json);
-        table_add(table, changes);
+    cJSON_ArrayForEach(change, diff)
+    {
+        g_string_append_printf(text, "%s%s", text->len > 0 ? " " : "",
+                               json_text(change, "field") + 1);
     }
-    show_table(table);
+    table_add(table, text->str);
 }
 
-int history_command(int argc, char **argv)
+/* A deployment that is rolled back gives a child two generations. */
+static void cell_deployment(struct table *table, const cJSON *generation)
 {
-    int exit_code = EXIT_DONE;
+    const char *id = json_text(generation, "deployment");
+    bool undoes = id != NULL && json_is(generation->next, "deployment", id);
+    if (undoes) table_add_format(table, "%s undone", id);
+    else table_add(table, id);
+}
+
+static const struct column generation_columns[] = {
+    {"GENERATION", "generation", cell_number}, {"AGE", "at", cell_age},
+    {"DEPLOYMENT", NULL, cell_deployment},     {"BY", "origin", cell_author},
+    {"COMMIT", "origin.git_sha", cell_commit}, {"MESSAGE", "origin.message", cell_first_line},
+    {"CHANGES", NULL, cell_changes},           {0},
+};
+
+/* Adds to each generation its deployment as "origin", if that is still kept. */
+static void print_history(struct api *api, cJSON *generations)
+{
+    cJSON *generation = NULL;
+    cJSON_ArrayForEach(generation, generations)
+    {
+        const char *id = json_text(generation, "deployment");
+        g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
+        reply_autoclear struct reply reply = {0};
+        if (path != NULL && api_get(api, path, &reply))
+            json_put(generation, "origin", g_steal_pointer(&reply.json));
+    }
+    show_table(columns_table(generation_columns, generations));
+}
+
+static int run_history(const struct invocation *call)
+{
     uint64_t number = 0;
-    struct command_line line = {
-        .usage = "NAME [GENERATION]",
-        .summary = "Lists the kept generations of a child's spec, newest first, or prints one of\n"
-                   "them as a manifest.",
-        .arguments_min = 1,
-        .arguments_max = 2};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (line.count > 1 && !option_number("generation", line.arguments[1], &number))
-        return EXIT_USAGE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
+    if (call->count > 1 && !parse_generation(call->arguments[1], &number)) return EXIT_USAGE;
     reply_autoclear struct reply reply = {0};
-    if (!get_generations(api, line.arguments[0], &reply)) return reply_fail(&reply);
+    if (!get_generations(call->api, call->arguments[0], &reply)) return reply_fail(&reply);
     const cJSON *shown =
-        line.count > 1 ? find_generation(&reply, line.arguments[0], number) : reply.json;
+        call->count > 1 ? find_generation(&reply, call->arguments[0], number) : reply.json;
     if (shown == NULL) return EXIT_NOT_FOUND;
     if (global_options.output == OUTPUT_JSON) {
         show_json(shown);
-    } else if (line.count == 1) {
-        print_history(api, newest(&reply));
+    } else if (call->count == 1) {
+        print_history(call->api, json_member(reply.json, "items"));
     } else {
         manifest_vars_escape(json_member(shown, "spec"));
         g_autofree char *text = yaml_write(json_member(shown, "spec"));
@@ -110,19 +114,28 @@ int history_command(int argc, char **argv)
     return EXIT_DONE;
 }
 
+const struct command history_command = {
+    .name = "history",
+    .summary = "List the generations of a child's spec",
+    .usage = "NAME [GENERATION]",
+    .description = "Lists the kept generations of a child's spec, newest first, or prints one of\n"
+                   "them as a manifest.",
+    .arguments = {1, 2},
+    .run = run_history,
+};
+
 /* ---------------------------------------------------------------- diff */
 
-static int diff_generations(struct api *api, const struct command_line *line, cJSON **report)
+static int diff_generations(struct api *api, const struct invocation *call, cJSON **report)
 {
-    const char *name = line->arguments[0];
+    const char *name = call->arguments[0];
     reply_autoclear struct reply reply = {0};
     if (!get_generations(api, name, &reply)) return reply_fail(&reply);
     uint64_t current = (uint64_t)json_number(newest(&reply), "generation");
     uint64_t numbers[] = {MAX(current, 2) - 1, current};
     const cJSON *ends[2];
     for (int i = 0; i < 2; i++) {
-        if (line->count > i + 1 &&
-            !option_number("generation", line->arguments[i + 1], &numbers[i]))
+        if (call->count > i + 1 && !parse_generation(call->arguments[i + 1], &numbers[i]))
             return EXIT_USAGE;
         ends[i] = find_generation(&reply, name, numbers[i]);
         if (ends[i] == NULL) return EXIT_NOT_FOUND;
@@ -183,12 +196,12 @@ static void add_values(struct api *api, const struct manifest_set *set, cJSON *r
     }
 }
 
-static int find_differences(const struct command_line *line, cJSON **report)
+static int find_differences(const struct invocation *call, cJSON **report)
 {
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    if (line->count > 0) return diff_generations(api, line, report);
+    if (call->count > 0) return diff_generations(api, call, report);
     manifest_set_autoclear struct manifest_set set = {0};
     exit_code = manifest_set_read(&set, false);
     if (exit_code == EXIT_DONE) exit_code = manifest_set_post(&set, api, POST_PLAN, NULL, report);
@@ -213,25 +226,28 @@ static void print_differences(const cJSON *report)
     }
 }
 
-int diff_command(int argc, char **argv)
+static int run_diff(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
-        .summary = "Shows what 'brood apply' would change, with old and new values; or how two\n"
-                   "generations of a child differ, by default the last two. -o markdown is for a\n"
-                   "pull request.\n\n"
-                   "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
-                   "and higher after an error.",
-        .options = manifest_set_options,
-        .has_markdown = true,
-        .arguments_max = 3};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (manifest_set_is_given() == (line.count > 0))
-        return command_fail(EXIT_USAGE, "usage: brood diff %s", line.usage);
+    if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
     g_autoptr(cJSON) report = NULL;
-    exit_code = find_differences(&line, &report);
+    int exit_code = find_differences(call, &report);
     if (exit_code != EXIT_DONE) return MAX(exit_code, EXIT_USAGE);
     print_differences(report);
     return json_true(report, "changed") ? EXIT_FAILED : EXIT_DONE;
 }
+
+const struct command diff_command = {
+    .name = "diff",
+    .summary = "Compare manifests with the cluster, or two generations",
+    .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
+    .description = "Shows what 'brood apply' would change, with old and new values; or how two\n"
+                   "generations of a child differ, by default the last two. -o markdown is for a\n"
+                   "pull request.\n\n"
+                   "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
+                   "and higher after an error.",
+    .arguments = {0, 3},
+    .options = {manifest_set_options},
+    .api = API_ON_DEMAND,
+    .has_markdown = true,
+    .run = run_diff,
+};

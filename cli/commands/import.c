@@ -8,42 +8,42 @@
 #include <string.h>
 
 static struct import_options chosen;
-static char *option_report;
-static gboolean option_strict, option_check, option_running, option_evaluate;
+static struct {
+    bool running, strict, check, evaluate;
+    char *report;
+} options;
 
-static const GOptionEntry options[] = {
-    {"running", 0, 0, G_OPTION_ARG_NONE, &option_running,
-     "Ask systemd for the named units, or for all running services", NULL},
-    {"strict", 0, 0, G_OPTION_ARG_NONE, &option_strict, "Fail if anything is lost", NULL},
-    {"check", 0, 0, G_OPTION_ARG_NONE, &option_check,
-     "Start and stop each child once under another name, where that is safe", NULL},
-    {"report", 0, 0, G_OPTION_ARG_FILENAME, &option_report, "Also write the losses as JSON",
-     "FILE"},
-    {"defaults", 0, 0, G_OPTION_ARG_NONE, &chosen.defaults,
-     "Also keep the source's minor defaults, such as its limit of starts", NULL},
-    {"permanent", 0, 0, G_OPTION_ARG_NONE, &chosen.permanent,
-     "Make daemons permanent that their supervisor does not restart", NULL},
-    {"all", 0, 0, G_OPTION_ARG_NONE, &chosen.all,
-     "Also import services that their supervisor does not start", NULL},
-    {"format", 0, 0, G_OPTION_ARG_FILENAME, &chosen.format,
-     "systemd, supervisord, procfile, honcho, runit, s6, daemontools, pm2 or compose", "NAME"},
-    {"name", 0, 0, G_OPTION_ARG_FILENAME, &chosen.name,
-     "Name of the unit or service directory (default: from its path)", "NAME"},
-    {"env", 'e', 0, G_OPTION_ARG_FILENAME_ARRAY, &chosen.env,
-     "A variable that the former supervisor had (repeatable)", "NAME[=VALUE]"},
-    {"require", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &chosen.require,
-     "Placement constraint for every child (repeatable)", "CONSTRAINT"},
-    {"profile", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &chosen.profile,
-     "A profile of compose, or env_NAME of pm2 (repeatable)", "NAME"},
-    {"formation", 0, 0, G_OPTION_ARG_FILENAME, &chosen.formation,
-     "Procfile: processes of each type, such as all=1,web=2", "LIST"},
-    {"evaluate", 0, 0, G_OPTION_ARG_NONE, &option_evaluate,
-     "pm2: run an ecosystem file that is a program, with node", NULL},
-    {"docker", 0, 0, G_OPTION_ARG_NONE, &chosen.docker, "compose: wrap each service in docker run",
-     NULL},
-    {"healthchecks", 0, 0, G_OPTION_ARG_NONE, &chosen.healthchecks,
-     "compose: restart a child whose healthcheck fails", NULL},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option import_options[] = {
+    {"running", 0, OPTION_FLAG(&options.running),
+     "Ask systemd for the named units, or for all running services"},
+    {"strict", 0, OPTION_FLAG(&options.strict), "Fail if anything is lost"},
+    {"check", 0, OPTION_FLAG(&options.check),
+     "Start and stop each child once under another name, where that is safe"},
+    {"report", 0, OPTION_TEXT(&options.report, "FILE"), "Also write the losses as JSON"},
+    {"defaults", 0, OPTION_FLAG(&chosen.defaults),
+     "Also keep the source's minor defaults, such as its limit of starts"},
+    {"permanent", 0, OPTION_FLAG(&chosen.permanent),
+     "Make daemons permanent that their supervisor does not restart"},
+    {"all", 0, OPTION_FLAG(&chosen.all),
+     "Also import services that their supervisor does not start"},
+    {"format", 0, OPTION_TEXT(&chosen.format, "NAME"),
+     "systemd, supervisord, procfile, honcho, runit, s6, daemontools, pm2 or compose"},
+    {"name", 0, OPTION_TEXT(&chosen.name, "NAME"),
+     "Name of the unit or service directory (default: from its path)"},
+    {"env", 'e', OPTION_TEXTS(&chosen.env, "NAME[=VALUE]"),
+     "A variable that the former supervisor had (repeatable)"},
+    {"require", 0, OPTION_TEXTS(&chosen.require, "CONSTRAINT"),
+     "Placement constraint for every child (repeatable)"},
+    {"profile", 0, OPTION_TEXTS(&chosen.profile, "NAME"),
+     "A profile of compose, or env_NAME of pm2 (repeatable)"},
+    {"formation", 0, OPTION_TEXT(&chosen.formation, "LIST"),
+     "Procfile: processes of each type, such as all=1,web=2"},
+    {"evaluate", 0, OPTION_FLAG(&options.evaluate),
+     "pm2: run an ecosystem file that is a program, with node"},
+    {"docker", 0, OPTION_FLAG(&chosen.docker), "compose: wrap each service in docker run"},
+    {"healthchecks", 0, OPTION_FLAG(&chosen.healthchecks),
+     "compose: restart a child whose healthcheck fails"},
+    {0},
 };
 
 /* Without those that belong to the machine itself, or to brood. */
@@ -80,7 +80,7 @@ static bool read_running(struct import *import, char **named, GError **error)
 
 static bool write_report(struct import *import)
 {
-    FILE *file = fopen(option_report, "we");
+    FILE *file = fopen(options.report, "we");
     if (file == NULL) return false;
     bool written = fprintf(file, "%s\n", import_losses_json(import)) > 0;
     return fclose(file) == 0 && written;
@@ -96,48 +96,51 @@ static bool print_manifests(struct import *import)
     return fflush(stdout) == 0 && !ferror(stdout);
 }
 
-static int run(struct import *import, char **arguments)
+static int convert(struct import *import, char **arguments)
 {
     g_autoptr(GError) error = NULL;
-    if (option_running && !read_running(import, arguments, &error))
+    if (options.running && !read_running(import, arguments, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    for (char **path = arguments; !option_running && *path != NULL; path++)
+    for (char **path = arguments; !options.running && *path != NULL; path++)
         import_path(import, *path);
     import_finish(import);
     if (import->error != NULL) return command_fail(EXIT_USAGE, "%s", import->error);
     fputs(import_losses_text(import), stderr);
-    if (option_report != NULL && !write_report(import))
-        return command_fail(EXIT_FAILED, "write '%s': %s", option_report, g_strerror(errno));
+    if (options.report != NULL && !write_report(import))
+        return command_fail(EXIT_FAILED, "write '%s': %s", options.report, g_strerror(errno));
     enum loss_kind worst = import_worst_loss(import);
     if (import->children->len == 0) return command_fail(EXIT_FAILED, "nothing was imported");
-    if (option_strict && worst < LOSS_NOTE)
+    if (options.strict && worst < LOSS_NOTE)
         return command_fail(EXIT_FAILED, "something would be lost, and --strict was given");
-    int exit_code = option_check ? import_check(import) : EXIT_DONE;
+    int exit_code = options.check ? import_check(import) : EXIT_DONE;
     if (!print_manifests(import))
         return command_fail(EXIT_FAILED, "write the manifest: %s", g_strerror(errno));
     return exit_code == EXIT_DONE && worst == LOSS_REFUSED ? EXIT_FAILED : exit_code;
 }
 
-int import_command(int argc, char **argv)
+static int run_import(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...] FILE|DIRECTORY|UNIT...",
-        .summary =
-            "Prints a manifest for systemd units, supervisord.conf, a Procfile, runit or s6\n"
-            "directories, a pm2 file or a compose file: in YAML, or in JSON with -o json.\n"
-            "What would behave differently goes to standard error, worst first.\n\n"
-            "  brood import redis-server.service >redis.yaml",
-        .options = options,
-        .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (line.count == 0 && !option_running)
-        return command_fail(EXIT_USAGE, "usage: brood import %s", line.usage);
+    if (call->count == 0 && !options.running) return command_fail_usage(call);
     g_autofree char *directory = g_get_current_dir();
-    struct import_machine machine = import_this_machine(directory, option_evaluate);
+    struct import_machine machine = import_this_machine(directory, options.evaluate);
     struct import import = {.machine = &machine, .options = &chosen};
     import_begin(&import);
-    exit_code = run(&import, line.arguments);
+    int exit_code = convert(&import, call->arguments);
     import_end(&import);
     return exit_code;
 }
+
+const struct command import_command = {
+    .name = "import",
+    .summary = "Convert systemd units, compose files and others to manifests",
+    .usage = "[OPTION...] FILE|DIRECTORY|UNIT...",
+    .description =
+        "Prints a manifest for systemd units, supervisord.conf, a Procfile, runit or s6\n"
+        "directories, a pm2 file or a compose file: in YAML, or in JSON with -o json.\n"
+        "What would behave differently goes to standard error, worst first.\n\n"
+        "  brood import redis-server.service >redis.yaml",
+    .arguments = {0, UNLIMITED},
+    .options = {import_options},
+    .api = API_ON_DEMAND,
+    .run = run_import,
+};

@@ -2,7 +2,6 @@
 #include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "cli/output/table.h"
 #include "cli/pages.h"
 #include <stdio.h>
 #include <string.h>
@@ -12,32 +11,33 @@
 #define WATCH_PAUSE_MS 100
 #define SHOWN_EVENTS 15
 
-static gboolean option_watch;
-static char *option_supervisor, *option_group, *option_node, *option_state, *option_prefix;
-static char **option_meta;
+static struct {
+    bool watch;
+    char *supervisor, *group, *node, *state, *prefix;
+    char **meta;
+} options;
 
-static const GOptionEntry list_options[] = {
-    {"watch", 'w', 0, G_OPTION_ARG_NONE, &option_watch, "Print the list again whenever it changes",
-     NULL},
-    {"supervisor", 0, 0, G_OPTION_ARG_FILENAME, &option_supervisor, "Filter by supervisor", "NAME"},
-    {"group", 'g', 0, G_OPTION_ARG_FILENAME, &option_group, "Filter by group", "NAME"},
-    {"node", 'n', 0, G_OPTION_ARG_FILENAME, &option_node, "Filter by node", "NAME"},
-    {"state", 0, 0, G_OPTION_ARG_FILENAME, &option_state, "Filter by state", "STATE"},
-    {"prefix", 0, 0, G_OPTION_ARG_FILENAME, &option_prefix, "Filter by name prefix", "TEXT"},
-    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta,
-     "Filter by a metadata entry (repeatable)", "KEY[=VALUE]"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option ps_options[] = {
+    {"watch", 'w', OPTION_FLAG(&options.watch), "Print the list again whenever it changes"},
+    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
+    {"group", 'g', OPTION_TEXT(&options.group, "NAME"), "Filter by group"},
+    {"node", 'n', OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
+    {"state", 0, OPTION_TEXT(&options.state, "STATE"), "Filter by state"},
+    {"prefix", 0, OPTION_TEXT(&options.prefix, "TEXT"), "Filter by name prefix"},
+    {"meta", 0, OPTION_TEXTS(&options.meta, "KEY[=VALUE]"),
+     "Filter by a metadata entry (repeatable)"},
+    {0},
 };
 
 static char *list_path(void)
 {
     const struct {
         const char *name, *value;
-    } filters[] = {{"supervisor", option_supervisor},
-                   {"group", option_group},
-                   {"node", option_node},
-                   {"state", option_state},
-                   {"prefix", option_prefix}};
+    } filters[] = {{"supervisor", options.supervisor},
+                   {"group", options.group},
+                   {"node", options.node},
+                   {"state", options.state},
+                   {"prefix", options.prefix}};
     GString *path = g_string_new("/v1/children");
     for (size_t i = 0; i < G_N_ELEMENTS(filters); i++) {
         if (filters[i].value == NULL) continue;
@@ -48,55 +48,43 @@ static char *list_path(void)
     return g_string_free(path, FALSE);
 }
 
-static void add_positive(struct table *table, const cJSON *json, const char *field)
+static void cell_since(struct table *table, const cJSON *child)
 {
-    double number = json_number(json, field);
-    if (number > 0) table_add_format(table, "%.0f", number);
-    else table_add(table, NULL);
+    g_autofree char *text = running_text(child, (int64_t)clock_wall_ms());
+    table_add(table, text);
 }
 
-static void add_wide(struct table *table, const cJSON *child)
-{
-    const cJSON *spec = json_member(child, "spec");
-    g_autofree char *ports = pairs_text(json_member(child, "ports"));
-    g_autofree char *groups = words_text(json_member(spec, "groups"));
-    g_autofree char *meta = pairs_text(json_member(spec, "meta"));
-    g_autofree char *command = words_text(json_member(spec, "command"));
-    add_positive(table, child, "epoch");
-    add_positive(table, child, "incarnation");
-    add_positive(table, child, "generation");
-    table_add(table, json_text(child, "address"));
-    table_add(table, ports);
-    table_add(table, json_text(spec, "supervisor"));
-    table_add(table, groups);
-    table_add(table, meta);
-    table_add(table, command);
-}
+static const struct column child_columns[] = {
+    {"NAME", "spec.name", cell_text},      {"STATE", "state", cell_state},
+    {"NODE", "node", cell_text},           {"PID", "pid", cell_positive},
+    {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
+    {"REASON", "reason", cell_text},       {0},
+};
 
-static char *children_table(const cJSON *items, bool wide)
+static const struct column wide_columns[] = {
+    {"NAME", "spec.name", cell_text},
+    {"STATE", "state", cell_state},
+    {"NODE", "node", cell_text},
+    {"PID", "pid", cell_positive},
+    {"RESTARTS", "restarts", cell_number},
+    {"SINCE", NULL, cell_since},
+    {"EPOCH", "epoch", cell_positive},
+    {"INCARNATION", "incarnation", cell_positive},
+    {"GENERATION", "generation", cell_positive},
+    {"ADDRESS", "address", cell_text},
+    {"PORTS", "ports", cell_pairs},
+    {"SUPERVISOR", "spec.supervisor", cell_text},
+    {"GROUPS", "spec.groups", cell_words},
+    {"META", "spec.meta", cell_pairs},
+    {"COMMAND", "spec.command", cell_words},
+    {"REASON", "reason", cell_text},
+    {0},
+};
+
+static char *children_table(cJSON *items, bool wide)
 {
-    static const char *const narrow_headings[] = {"NAME",     "STATE", "NODE",   "PID",
-                                                  "RESTARTS", "SINCE", "REASON", NULL};
-    static const char *const wide_headings[] = {
-        "NAME",   "STATE",       "NODE",       "PID",     "RESTARTS", "SINCE",
-        "EPOCH",  "INCARNATION", "GENERATION", "ADDRESS", "PORTS",    "SUPERVISOR",
-        "GROUPS", "META",        "COMMAND",    "REASON",  NULL};
-    struct table *table = table_new(wide ? wide_headings : narrow_headings);
-    g_autoptr(GPtrArray) children = problems_first(items);
-    int64_t now_ms = (int64_t)clock_wall_ms();
-    for (guint i = 0; i < children->len; i++) {
-        const cJSON *child = g_ptr_array_index(children, i);
-        const char *state = json_text(child, "state");
-        g_autofree char *since = running_text(child, now_ms);
-        table_add(table, name_of(child));
-        table_add_coloured(table, state, state_colour(state));
-        table_add(table, json_text(child, "node"));
-        add_positive(table, child, "pid");
-        table_add_format(table, "%.0f", json_number(child, "restarts"));
-        table_add(table, since);
-        if (wide) add_wide(table, child);
-        table_add(table, json_text(child, "reason"));
-    }
+    sort_problems_first(items);
+    struct table *table = columns_table(wide ? wide_columns : child_columns, items);
     char *text = table_format(table, terminal_has_colours(), wide ? 0 : terminal_width());
     table_free(table);
     return text;
@@ -104,7 +92,7 @@ static char *children_table(const cJSON *items, bool wide)
 
 static bool has_wanted_meta(const cJSON *child)
 {
-    for (char **wanted = option_meta; *wanted != NULL; wanted++) {
+    for (char **wanted = options.meta; *wanted != NULL; wanted++) {
         g_auto(GStrv) pair = g_strsplit(*wanted, "=", 2);
         const char *value = json_text(json_member(child, "meta"), pair[0]);
         if (value == NULL || (pair[1] != NULL && strcmp(value, pair[1]) != 0)) return false;
@@ -126,17 +114,17 @@ static void filter_by_meta(struct reply *reply)
 
 static void print_children(struct reply *reply)
 {
-    if (option_meta != NULL) filter_by_meta(reply);
-    const cJSON *items = pages_items(reply), *item = NULL;
+    if (options.meta != NULL) filter_by_meta(reply);
+    cJSON *items = json_member(reply->json, "items"), *item = NULL;
     switch (global_options.output) {
     case OUTPUT_JSON: printf("%s\n", reply->body); break;
     case OUTPUT_NAME: cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item)); break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: {
         g_autofree char *text = children_table(items, global_options.output == OUTPUT_WIDE);
-        if (option_watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
+        if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
         fputs(text, stdout);
-        if (option_watch && !terminal_has_colours()) putchar('\n');
+        if (options.watch && !terminal_has_colours()) putchar('\n');
         break;
     }
     }
@@ -159,22 +147,24 @@ static int watch_children(struct api *api, const char *path)
     }
 }
 
-int list_command(int argc, char **argv)
+static int run_ps(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Lists the children, problems first.",
-                                .options = list_options};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
     g_autofree char *path = list_path();
-    if (option_watch) return watch_children(api, path);
+    if (options.watch) return watch_children(call->api, path);
     reply_autoclear struct reply reply = {0};
-    if (!pages_get(api, path, 0, 0, &reply)) return reply_fail(&reply);
+    if (!pages_get(call->api, path, 0, 0, &reply)) return reply_fail(&reply);
     print_children(&reply);
     return EXIT_DONE;
 }
+
+const struct command ps_command = {
+    .name = "ps",
+    .summary = "List the children, problems first",
+    .usage = "[OPTION...]",
+    .description = "Lists the children, problems first.",
+    .options = {ps_options},
+    .run = run_ps,
+};
 
 /* The newest ones, newest last. */
 static void show_events(const struct reply *reply)
@@ -190,20 +180,13 @@ static void show_events(const struct reply *reply)
     }
 }
 
-int show_command(int argc, char **argv)
+static int run_show(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "NAME",
-                                .summary = "Shows a child's status, spec and recent events.",
-                                .arguments_min = 1,
-                                .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autofree char *path = api_path("/v1/children/", line.arguments[0], "");
+    g_autofree char *path = api_path("/v1/children/", call->arguments[0], "");
     g_autofree char *events_path = g_strconcat(path, "/events", NULL);
     reply_autoclear struct reply reply = {0}, events = {0};
-    if (!api_get(api, path, &reply)) {
+    if (!api_get(call->api, path, &reply)) {
         exit_code = reply_fail(&reply);
     } else if (global_options.output == OUTPUT_JSON) {
         printf("%s\n", reply.body);
@@ -211,7 +194,16 @@ int show_command(int argc, char **argv)
         printf("%s\n", name_of(reply.json));
     } else {
         show_child(reply.json);
-        if (api_get(api, events_path, &events)) show_events(&events);
+        if (api_get(call->api, events_path, &events)) show_events(&events);
     }
     return exit_code;
 }
+
+const struct command show_command = {
+    .name = "show",
+    .summary = "Show a child's status, spec and events",
+    .usage = "NAME",
+    .description = "Shows a child's status, spec and recent events.",
+    .arguments = {1, 1},
+    .run = run_show,
+};

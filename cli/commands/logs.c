@@ -1,30 +1,30 @@
 /* logs: what a child wrote, and writes. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/wait/log_follower.h"
 #include <stdio.h>
 
 #define RESUME_LIMIT_MS 30000 /* without any server */
 #define RESUME_PAUSE_MS 300
+#define ANY_EPOCH UINT64_MAX
 
-static gboolean option_follow, option_timestamps, option_previous;
-static char *option_tail, *option_stream, *option_epoch;
+static struct {
+    bool follow, timestamps, previous;
+    uint64_t tail, epoch;
+    char *stream;
+} options = {.tail = 100, .epoch = ANY_EPOCH};
 
-static const GOptionEntry logs_options[] = {
-    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow,
-     "Keep printing, across restarts and moves, until the child completes, fails or is removed",
-     NULL},
-    {"tail", 'n', 0, G_OPTION_ARG_FILENAME, &option_tail,
-     "Number of most recent lines to show (default: 100)", "N"},
-    {"timestamps", 't', 0, G_OPTION_ARG_NONE, &option_timestamps,
-     "Prefix each line with a timestamp", NULL},
-    {"stream", 0, 0, G_OPTION_ARG_FILENAME, &option_stream,
-     "Stream to show: stdout, stderr or both", "STREAM"},
-    {"epoch", 0, 0, G_OPTION_ARG_FILENAME, &option_epoch,
-     "Show only this epoch, from the node where it ran", "N"},
-    {"previous", 'p', 0, G_OPTION_ARG_NONE, &option_previous,
-     "Show the epoch before the latest, such as a release that was rolled back", NULL},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option logs_options[] = {
+    {"follow", 'f', OPTION_FLAG(&options.follow),
+     "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
+    {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
+     "Number of most recent lines to show (default: 100)"},
+    {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
+    {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
+    {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
+     "Show only this epoch, from the node where it ran"},
+    {"previous", 'p', OPTION_FLAG(&options.previous),
+     "Show the epoch before the latest, such as a release that was rolled back"},
+    {0},
 };
 
 /* ---------------------------------------------------------------- following */
@@ -61,7 +61,7 @@ static int follow(struct api *api, const char *name, const char *path)
         bool lost =
             behind || (reply.exit_code == EXIT_NO_SERVER && now_ms - heard_ms < RESUME_LIMIT_MS);
         int exit_code = EXIT_DONE;
-        if (removed && option_epoch == NULL) say_why_it_ends(api, name);
+        if (removed && options.epoch == ANY_EPOCH) say_why_it_ends(api, name);
         else if (!removed && !lost) exit_code = reply_fail(&reply);
         if (removed || !lost) return exit_code;
         log_follower_begin_again(&follower);
@@ -119,48 +119,44 @@ static int find_previous_epoch(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/events");
     reply_autoclear struct reply reply = {0};
-    if (option_epoch != NULL) return command_fail(EXIT_USAGE, "give --previous or --epoch");
+    if (options.epoch != ANY_EPOCH) return command_fail(EXIT_USAGE, "give --previous or --epoch");
     if (!api_get(api, path, &reply)) return reply_fail(&reply);
     const cJSON *event = find_earlier_run(json_member(reply.json, "items"), "epoch");
     if (event == NULL)
         return command_fail(EXIT_NOT_FOUND, "the recent events show no earlier epoch of '%s'",
                             name);
-    option_epoch = g_strdup_printf("%.0f", json_number(event, "epoch"));
+    options.epoch = (uint64_t)json_number(event, "epoch");
     return EXIT_DONE;
 }
 
-static bool add_number(GString *path, const char *option, const char *text)
-{
-    guint64 number = 0;
-    if (text == NULL) return true;
-    if (!option_number(option, text, &number)) return false;
-    g_string_append_printf(path, "&%s=%" G_GUINT64_FORMAT, option, number);
-    return true;
-}
-
-int logs_command(int argc, char **argv)
+static int run_logs(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "NAME [OPTION...]",
-                                .summary = "Prints a child's output.",
-                                .options = logs_options,
-                                .arguments_min = 1,
-                                .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (global_options.output == OUTPUT_JSON)
         return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
-    g_autofree char *name = encoded(line.arguments[0]);
-    g_autofree char *stream = encoded(option_stream == NULL ? "both" : option_stream);
+    g_autofree char *name = encoded(call->arguments[0]);
+    g_autofree char *stream = encoded(options.stream == NULL ? "both" : options.stream);
     g_autoptr(GString) path = g_string_new(NULL);
-    g_string_printf(path, "/v1/children/%s/logs?stream=%s", name, stream);
-    if (!add_number(path, "tail", option_tail == NULL ? "100" : option_tail)) return EXIT_USAGE;
-    if (option_follow) g_string_append(path, "&until_end");
-    if (option_timestamps) g_string_append(path, "&timestamps");
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    if (option_previous) exit_code = find_previous_epoch(api, line.arguments[0]);
+    g_string_printf(path, "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT, name, stream,
+                    options.tail);
+    if (options.follow) g_string_append(path, "&until_end");
+    if (options.timestamps) g_string_append(path, "&timestamps");
+    if (options.previous) exit_code = find_previous_epoch(call->api, call->arguments[0]);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (!add_number(path, "epoch", option_epoch)) return EXIT_USAGE;
-    if (!option_follow && option_epoch == NULL) mention_earlier_run(api, line.arguments[0]);
-    return option_follow ? follow(api, line.arguments[0], path->str) : read_once(api, path->str);
+    if (options.epoch != ANY_EPOCH)
+        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, options.epoch);
+    if (!options.follow && options.epoch == ANY_EPOCH)
+        mention_earlier_run(call->api, call->arguments[0]);
+    return options.follow ? follow(call->api, call->arguments[0], path->str)
+                          : read_once(call->api, path->str);
 }
+
+const struct command logs_command = {
+    .name = "logs",
+    .summary = "Print a child's output",
+    .usage = "NAME [OPTION...]",
+    .description = "Prints a child's output.",
+    .arguments = {1, 1},
+    .options = {logs_options},
+    .run = run_logs,
+};

@@ -1,5 +1,4 @@
-/* manual.c — `brood manual DIR`, for the build: writes a man page for each command, from
- * what the command itself says at --help. */
+/* manual: for the build; writes a man page from each command's row. */
 #include "config.h"
 
 #include "cli/command.h"
@@ -55,25 +54,25 @@ static void add_description(const char *text)
     if (example) g_string_append(page, ".fi\n.RE\n");
 }
 
-static void add_options(const GOptionEntry *options)
+static void add_options(const struct cli_option *option)
 {
-    for (; options != NULL && options->long_name != NULL; options++) {
-        if ((options->flags & G_OPTION_FLAG_HIDDEN) != 0) continue;
+    for (; option->name != NULL; option++) {
+        if (option->help == NULL) continue;
         g_string_append(page, ".TP\n");
-        if (options->short_name != 0) {
-            const char name[] = {'-', options->short_name, '\0'};
+        if (option->letter != 0) {
+            const char name[] = {'-', option->letter, '\0'};
             add_bold(name);
             g_string_append(page, ", ");
         }
-        g_autofree char *name = g_strconcat("--", options->long_name, NULL);
+        g_autofree char *name = g_strconcat("--", option->name, NULL);
         add_bold(name);
-        if (options->arg_description != NULL) {
+        if (option->value.argument != NULL) {
             g_string_append(page, "=\\fI");
-            add_text(options->arg_description);
+            add_text(option->value.argument);
             g_string_append(page, "\\fR");
         }
         g_string_append(page, "\n\\&");
-        add_text(options->description);
+        add_text(option->help);
         g_string_append_c(page, '\n');
     }
 }
@@ -83,8 +82,6 @@ static char *page_name(const char *command)
 {
     return g_strdelimit(g_strconcat("brood-", command, NULL), " ", '-');
 }
-
-static const char *summary; /* of the command that is asked */
 
 static void begin(const char *name, const char *line)
 {
@@ -99,23 +96,24 @@ static void begin(const char *name, const char *line)
     g_string_append(page, "\n.SH SYNOPSIS\n");
 }
 
-static void write_help(const char *name, const struct command_line *line)
+static void write_command(const struct command *command)
 {
-    g_autofree char *title = page_name(name);
-    g_autofree char *words = g_strconcat("brood ", name, NULL);
-    begin(title, summary);
+    g_autofree struct cli_option *options = command_options(command);
+    g_autofree char *title = page_name(command->name);
+    g_autofree char *words = g_strconcat("brood ", command->name, NULL);
+    begin(title, command->summary);
     add_bold(words);
     g_string_append_c(page, ' ');
-    add_text(line->usage);
+    add_text(command->usage);
     g_string_append(page, "\n.SH DESCRIPTION\n");
-    add_description(line->summary);
-    if (line->options != NULL) {
+    add_description(command->description);
+    if (options->name != NULL) {
         g_string_append(page, ".SH OPTIONS\n");
-        add_options(line->options);
+        add_options(options);
     }
-    if (!line->plain) {
+    if (command->api != API_NONE) {
         g_string_append(page, ".SH CLIENT OPTIONS\n");
-        add_options(global_entries);
+        add_options(global_option_table);
     }
     g_string_append(page, ".SH SEE ALSO\n\\fBbrood\\fR(1), which has the exit codes\n");
 }
@@ -142,7 +140,8 @@ static void write_overview(void)
     g_string_append(page, "\\fBbrood\\fR [OPTION...] COMMAND [ARGUMENT...]\n"
                           ".SH COMMANDS\n"
                           "Each command has its own page; \\-\\-help prints the same text.\n");
-    for (const struct command *command = commands; command->name != NULL; command++) {
+    for (size_t i = 0; commands[i] != NULL; i++) {
+        const struct command *command = commands[i];
         if (command->summary == NULL) continue;
         g_autofree char *name = page_name(command->name);
         g_string_append(page, ".TP\n");
@@ -153,7 +152,7 @@ static void write_overview(void)
     }
     g_string_append(page, ".SH OPTIONS\n"
                           "For all commands that contact a server:\n");
-    add_options(global_entries);
+    add_options(global_option_table);
     add_exit_codes();
     g_string_append(page, ".SH ENVIRONMENT\n"
                           ".TP\n"
@@ -170,22 +169,27 @@ static bool save(const char *directory, const char *name)
     return false;
 }
 
-int manual_command(int argc, char **argv)
+static int run_manual(const struct invocation *call)
 {
-    if (argc != 2) return command_fail(EXIT_USAGE, "usage: brood manual DIR");
     page = g_string_new(NULL);
-    command_help = write_help;
     bool saved = true;
-    for (const struct command *command = commands; saved && command->name != NULL; command++) {
-        if (command->summary == NULL) continue;
-        char *asks[] = {(char *)command->name, (char *)"--help", NULL};
-        g_autofree char *name = page_name(command->name);
-        summary = command->summary;
-        command->run(2, asks);
-        saved = save(argv[1], name);
+    for (size_t i = 0; saved && commands[i] != NULL; i++) {
+        if (commands[i]->summary == NULL) continue;
+        g_autofree char *name = page_name(commands[i]->name);
+        write_command(commands[i]);
+        saved = save(call->arguments[0], name);
     }
     write_overview(); /* last: make sees by it that all are there */
-    saved = saved && save(argv[1], "brood");
+    saved = saved && save(call->arguments[0], "brood");
     g_string_free(page, TRUE);
     return saved ? EXIT_DONE : EXIT_FAILED;
 }
+
+const struct command manual_command = {
+    .name = "manual",
+    .usage = "DIR",
+    .description = "Writes the man pages into DIR.",
+    .arguments = {1, 1},
+    .api = API_NONE,
+    .run = run_manual,
+};

@@ -1,25 +1,25 @@
 /* register, unregister: names for what brood does not run. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-static char **option_ports;
-static char **option_meta;
-static char *option_ttl;
-static gboolean option_create;
+static struct {
+    char **ports, **meta;
+    int64_t ttl_ms;
+    bool create;
+} options = {.ttl_ms = 30000};
 
-static const GOptionEntry options[] = {
-    {"port", 'p', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_ports,
-     "Named port of the service (repeatable)", "LABEL=NUMBER"},
-    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta, "Metadata entry (repeatable)",
-     "KEY=VALUE"},
-    {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &option_ttl,
-     "Time until the name expires unless registered again (default: 30s)", "DURATION"},
-    {"create", 0, 0, G_OPTION_ARG_NONE, &option_create, "Fail if the name is already taken", NULL},
-    {NULL, 0, 0, 0, NULL, NULL, NULL}};
+static const struct cli_option register_options[] = {
+    {"port", 'p', OPTION_TEXTS(&options.ports, "LABEL=NUMBER"),
+     "Named port of the service (repeatable)"},
+    {"meta", 0, OPTION_TEXTS(&options.meta, "KEY=VALUE"), "Metadata entry (repeatable)"},
+    {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
+     "Time until the name expires unless registered again (default: 30s)"},
+    {"create", 0, OPTION_FLAG(&options.create), "Fail if the name is already taken"},
+    {0},
+};
 
 /* "key=value" texts as members of an object; false after saying which one is none. */
 static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers)
@@ -48,23 +48,21 @@ static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers
 
 static char *make_body(const char *address)
 {
-    int64_t ttl_ms = 30000;
-    if (!option_duration("ttl", option_ttl, &ttl_ms)) return NULL;
     cJSON *body = cJSON_CreateObject();
     char *text = NULL;
     cJSON_AddStringToObject(body, "address", address);
-    cJSON_AddNumberToObject(body, "ttl_ms", (double)ttl_ms);
-    if (add_pairs(body, "ports", option_ports, true) && add_pairs(body, "meta", option_meta, false))
+    cJSON_AddNumberToObject(body, "ttl_ms", (double)options.ttl_ms);
+    if (add_pairs(body, "ports", options.ports, true) &&
+        add_pairs(body, "meta", options.meta, false))
         text = cJSON_PrintUnformatted(body);
     cJSON_Delete(body);
     return text;
 }
 
-static int ask(const char *method, const char *name, const char *body, const char *const *headers)
+static int ask(struct api *api, const char *method, const char *name, const char *body,
+               const char *const *headers)
 {
     int exit_code = EXIT_DONE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
     g_autofree char *path = api_path("/v1/names/", name, "");
     struct question question = {.method = method, .path = path, .body = body, .headers = headers};
     reply_autoclear struct reply reply = {0};
@@ -75,34 +73,40 @@ static int ask(const char *method, const char *name, const char *body, const cha
     return exit_code;
 }
 
-int register_command(int argc, char **argv)
+static int run_register(const struct invocation *call)
 {
     static const char *const create_only[] = {"If-None-Match: *", NULL};
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NAME ADDRESS [OPTION...]",
-        .summary =
-            "Registers a name for a service that brood does not run. The name expires unless\n"
-            "you repeat the command within --ttl.\n\n"
-            "  brood register db 10.0.0.9 --port sql=5432 --ttl 1m",
-        .options = options,
-        .arguments_min = 2,
-        .arguments_max = 2};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    char *body = make_body(line.arguments[1]);
+    char *body = make_body(call->arguments[1]);
     if (body == NULL) return EXIT_USAGE;
-    exit_code = ask("PUT", line.arguments[0], body, option_create ? create_only : NULL);
+    int exit_code =
+        ask(call->api, "PUT", call->arguments[0], body, options.create ? create_only : NULL);
     cJSON_free(body);
     return exit_code;
 }
 
-int unregister_command(int argc, char **argv)
+const struct command register_command = {
+    .name = "register",
+    .summary = "Register a name for an external service",
+    .usage = "NAME ADDRESS [OPTION...]",
+    .description =
+        "Registers a name for a service that brood does not run. The name expires unless\n"
+        "you repeat the command within --ttl.\n\n"
+        "  brood register db 10.0.0.9 --port sql=5432 --ttl 1m",
+    .arguments = {2, 2},
+    .options = {register_options},
+    .run = run_register,
+};
+
+static int run_unregister(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "NAME",
-                                .summary = "Removes a name created by 'brood register'.",
-                                .arguments_min = 1,
-                                .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return ask("DELETE", line.arguments[0], NULL, NULL);
+    return ask(call->api, "DELETE", call->arguments[0], NULL, NULL);
 }
+
+const struct command unregister_command = {
+    .name = "unregister",
+    .summary = "Remove a registered name",
+    .usage = "NAME",
+    .description = "Removes a name created by 'brood register'.",
+    .arguments = {1, 1},
+    .run = run_unregister,
+};

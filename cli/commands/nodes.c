@@ -6,61 +6,62 @@
 #include <stdio.h>
 #include <string.h>
 
-static void add_node(struct table *table, const cJSON *node)
+#define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
+#define NO_WEIGHT G_MININT
+
+static struct {
+    bool wait, no_wait;
+    int64_t timeout_ms;
+    char **labels;
+    int weight;
+    int64_t deadline_ms; /* -1: not given */
+} options = {.deadline_ms = -1, .timeout_ms = TIMEOUT_DEFAULT_MS, .weight = NO_WEIGHT};
+
+static void cell_lease(struct table *table, const cJSON *remaining_ms)
 {
-    const cJSON *lease = json_member(node, "lease_remaining_ms");
-    g_autofree char *labels = pairs_text(json_member(node, "labels"));
-    const char *state = json_text(node, "state");
-    table_add(table, json_text(node, "name"));
-    table_add_coloured(table, state, state_colour(state));
-    table_add(table, json_text(node, "address"));
-    table_add_format(table, "%.0f", json_number(node, "children"));
-    if (cJSON_IsNumber(lease)) table_add_format(table, "%.1fs", lease->valuedouble / 1000);
+    if (cJSON_IsNumber(remaining_ms))
+        table_add_format(table, "%.1fs", remaining_ms->valuedouble / 1000);
     else table_add(table, NULL);
-    table_add(table, json_true(node, "eligible") ? "yes" : "no");
-    table_add(table, labels);
-    table_add(table, json_text(node, "containment"));
-    table_add(table, json_text(node, "version"));
-    table_add(table, json_text(node, "reason"));
 }
 
-static void print_nodes(const cJSON *items)
+static const struct column node_columns[] = {
+    {"NAME", "name", cell_text},
+    {"STATE", "state", cell_state},
+    {"ADDRESS", "address", cell_text},
+    {"CHILDREN", "children", cell_number},
+    {"LEASE", "lease_remaining_ms", cell_lease},
+    {"ELIGIBLE", "eligible", cell_yes_no},
+    {"LABELS", "labels", cell_pairs},
+    {"CONTAINMENT", "containment", cell_text},
+    {"VERSION", "version", cell_text},
+    {"REASON", "reason", cell_text},
+    {0},
+};
+
+static int run_nodes(const struct invocation *call)
 {
-    static const char *const headings[] = {"NAME",    "STATE",    "ADDRESS", "CHILDREN",
-                                           "LEASE",   "ELIGIBLE", "LABELS",  "CONTAINMENT",
-                                           "VERSION", "REASON",   NULL};
-    struct table *table = table_new(headings);
-    g_autoptr(GPtrArray) nodes = problems_first(items);
-    for (guint i = 0; i < nodes->len; i++)
-        add_node(table, g_ptr_array_index(nodes, i));
-    show_table(table);
+    return show_list(
+        call->api,
+        &(struct listing){.path = "/v1/nodes", .columns = node_columns, .problems_first = true});
 }
 
-int nodes_command(int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Lists the nodes, problems first."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return show_list("/v1/nodes", "items", print_nodes);
-}
+const struct command nodes_command = {
+    .name = "nodes",
+    .summary = "List the nodes",
+    .usage = "[OPTION...]",
+    .description = "Lists the nodes, problems first.",
+    .run = run_nodes,
+};
 
 /* ------------------------------------------------------------------ drain, undrain, rm */
 
-#define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
-
-static char *option_deadline, *option_timeout;
-static gboolean option_wait, option_no_wait;
-
-static const GOptionEntry drain_options[] = {
-    {"deadline", 0, 0, G_OPTION_ARG_FILENAME, &option_deadline,
-     "Kill children that have not stopped within this time", "DURATION"},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait, "Wait until the node is empty (default)",
-     NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait (default: 5m)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option drain_options[] = {
+    {"deadline", 0, OPTION_DURATION(&options.deadline_ms),
+     "Kill children that have not stopped within this time"},
+    {"wait", 'w', OPTION_FLAG(&options.wait), "Wait until the node is empty (default)"},
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait (default: 5m)"},
+    {0},
 };
 
 static void print_node(const char *name, const struct reply *reply)
@@ -90,8 +91,14 @@ static int name_unplaced(struct api *api, const cJSON *moved)
     return exit_code;
 }
 
-static int drain(struct api *api, const char *name, const char *body, int64_t timeout_ms)
+static int run_drain(const struct invocation *call)
 {
+    struct api *api = call->api;
+    const char *name = call->arguments[0];
+    g_autofree char *body =
+        options.deadline_ms < 0
+            ? NULL
+            : g_strdup_printf("{\"deadline_ms\":%" G_GINT64_FORMAT "}", options.deadline_ms);
     g_autofree char *there = api_path("/v1/children?node=", name, "");
     g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
     reply_autoclear struct reply children = {0}, reply = {0};
@@ -100,54 +107,34 @@ static int drain(struct api *api, const char *name, const char *body, int64_t ti
     if (!pages_get(api, there, 0, 0, &children)) {
         exit_code = reply_fail(&children);
     } else if (!api_ask(api, &question, &reply) ||
-               (!option_no_wait && !wait_node(api, name, "drained", timeout_ms, &reply))) {
+               (!options.no_wait && !wait_node(api, name, "drained", options.timeout_ms, &reply))) {
         exit_code = reply_fail(&reply);
     } else {
         print_node(name, &reply);
         fflush(stdout);
-        if (!option_no_wait) exit_code = name_unplaced(api, pages_items(&children));
+        if (!options.no_wait) exit_code = name_unplaced(api, pages_items(&children));
     }
     return exit_code;
 }
 
-int drain_command(int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    int64_t deadline_ms = -1, timeout_ms = TIMEOUT_DEFAULT_MS;
-    struct command_line line = {
-        .usage = "NODE [OPTION...]",
-        .summary = "Moves all children off a node and places none there until 'brood undrain'.\n"
+const struct command drain_command = {
+    .name = "drain",
+    .summary = "Move all children off a node",
+    .usage = "NODE [OPTION...]",
+    .description = "Moves all children off a node and places none there until 'brood undrain'.\n"
                    "If a child fits on no other node, prints its name and exits with 5.",
-        .options = drain_options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!option_duration("deadline", option_deadline, &deadline_ms) ||
-        !option_duration("timeout", option_timeout, &timeout_ms)) {
-        return EXIT_USAGE;
-    }
-    g_autofree char *body =
-        deadline_ms < 0 ? NULL
-                        : g_strdup_printf("{\"deadline_ms\":%" G_GINT64_FORMAT "}", deadline_ms);
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    return drain(api, line.arguments[0], body, timeout_ms);
-}
+    .arguments = {1, 1},
+    .options = {drain_options},
+    .run = run_drain,
+};
 
-int undrain_command(int argc, char **argv)
+static int run_undrain(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "NODE",
-                                .summary = "Allows children to be placed on a drained node again.",
-                                .arguments_min = 1,
-                                .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autofree char *path = api_path("/v1/nodes/", line.arguments[0], "/undrain");
+    g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "/undrain");
     reply_autoclear struct reply reply = {0};
-    if (api_ask(api, &(struct question){.method = "POST", .path = path}, &reply)) {
-        print_node(line.arguments[0], &reply);
+    if (api_ask(call->api, &(struct question){.method = "POST", .path = path}, &reply)) {
+        print_node(call->arguments[0], &reply);
         if (global_options.output == OUTPUT_TABLE)
             puts("What was moved away stays where it is now; brood rebalance evens the nodes out.");
     } else {
@@ -156,79 +143,85 @@ int undrain_command(int argc, char **argv)
     return exit_code;
 }
 
-int nodes_remove_command(int argc, char **argv)
+const struct command undrain_command = {
+    .name = "undrain",
+    .summary = "Allow children on a drained node again",
+    .usage = "NODE",
+    .description = "Allows children to be placed on a drained node again.",
+    .arguments = {1, 1},
+    .run = run_undrain,
+};
+
+static int run_nodes_remove(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NODE",
-        .summary =
-            "Removes a node that is lost or has left. If its agent starts again, it registers\n"
-            "as a new node.",
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autofree char *path = api_path("/v1/nodes/", line.arguments[0], "");
+    g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
     reply_autoclear struct reply reply = {0};
-    if (!api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply))
+    if (!api_ask(call->api, &(struct question){.method = "DELETE", .path = path}, &reply))
         exit_code = reply_fail(&reply);
-    else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", line.arguments[0]);
+    else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", call->arguments[0]);
     return exit_code;
 }
 
+const struct command nodes_remove_command = {
+    .name = "nodes rm",
+    .summary = "Remove a node that is permanently gone",
+    .usage = "NODE",
+    .description =
+        "Removes a node that is lost or has left. If its agent starts again, it registers\n"
+        "as a new node.",
+    .arguments = {1, 1},
+    .run = run_nodes_remove,
+};
+
 /* ------------------------------------------------------------------ set */
 
-#define NO_WEIGHT G_MININT
-
-static char **option_labels;
-static int option_weight = NO_WEIGHT;
-
-static const GOptionEntry set_options[] = {
-    {"label", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_labels,
-     "A label (repeatable); together they replace all that it has", "KEY=VALUE"},
-    {"weight", 0, 0, G_OPTION_ARG_INT, &option_weight,
-     "Its share of children, relative to other nodes", "N"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option set_options[] = {
+    {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
+     "A label (repeatable); together they replace all that it has"},
+    {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
+     "Its share of children, relative to other nodes"},
+    {0},
 };
 
 /* For g_free. */
 static char *patch_of_options(void)
 {
     cJSON *patch = cJSON_CreateObject(), *labels = cJSON_AddObjectToObject(patch, "labels");
-    for (char **label = option_labels; label != NULL && *label != NULL; label++) {
+    for (char **label = options.labels; label != NULL && *label != NULL; label++) {
         g_auto(GStrv) pair = g_strsplit(*label, "=", 2);
         cJSON_AddStringToObject(labels, pair[0], pair[1]);
     }
-    if (option_weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", option_weight);
+    if (options.weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", options.weight);
     char *text = cJSON_PrintUnformatted(patch);
     cJSON_Delete(patch);
     return text;
 }
 
-int nodes_set_command(int argc, char **argv)
+static int run_nodes_set(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NODE [--label KEY=VALUE]... [--weight N]",
-        .summary = "Changes the labels or the weight of a node. In a cluster with tokens, the\n"
-                   "agent's own settings count only when the node first registers.",
-        .options = set_options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (option_labels == NULL && option_weight == NO_WEIGHT)
+    if (options.labels == NULL && options.weight == NO_WEIGHT)
         return command_fail(EXIT_USAGE, "give --label or --weight");
-    for (char **label = option_labels; label != NULL && *label != NULL; label++)
+    for (char **label = options.labels; label != NULL && *label != NULL; label++)
         if (strchr(*label, '=') == NULL)
             return command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autofree char *path = api_path("/v1/nodes/", line.arguments[0], "");
+    g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
     g_autofree char *body = patch_of_options();
     reply_autoclear struct reply reply = {0};
-    if (!api_ask(api, &(struct question){.method = "PATCH", .path = path, .body = body}, &reply))
+    if (!api_ask(call->api, &(struct question){.method = "PATCH", .path = path, .body = body},
+                 &reply))
         return reply_fail(&reply);
-    print_node(line.arguments[0], &reply);
-    return exit_code;
+    print_node(call->arguments[0], &reply);
+    return EXIT_DONE;
 }
+
+const struct command nodes_set_command = {
+    .name = "nodes set",
+    .summary = "Change the labels or the weight of a node",
+    .usage = "NODE [--label KEY=VALUE]... [--weight N]",
+    .description = "Changes the labels or the weight of a node. In a cluster with tokens, the\n"
+                   "agent's own settings count only when the node first registers.",
+    .arguments = {1, 1},
+    .options = {set_options},
+    .run = run_nodes_set,
+};

@@ -1,19 +1,21 @@
 /* reload: makes children read their configuration again, and waits for the outcome. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS 120000 /* above that of a hook */
 #define POLL_MAX_MS 10000
 
-static char *option_timeout;
-static gboolean option_no_wait;
+static struct {
+    bool no_wait;
+    int64_t timeout_ms;
+} options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
-static const GOptionEntry options[] = {
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Do not wait for completion", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait for each child (default: 2m)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL}};
+static const struct cli_option reload_options[] = {
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait for each child (default: 2m)"},
+    {0},
+};
 
 /* `reply` has the child, and is replaced by newer ones. */
 static int await_reload(struct api *api, const char *name, int64_t end_ms, struct reply *reply)
@@ -36,36 +38,37 @@ static int await_reload(struct api *api, const char *name, int64_t end_ms, struc
                         reason != NULL ? reason : "it ended during the reload");
 }
 
-static int reload_child(struct api *api, const char *name, int64_t timeout_ms)
+static int reload_child(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/reload");
     reply_autoclear struct reply reply = {0};
     if (!api_ask(api, &(struct question){.method = "POST", .path = path}, &reply))
         return reply_fail(&reply);
-    int exit_code =
-        option_no_wait ? EXIT_DONE : await_reload(api, name, monotonic_ms() + timeout_ms, &reply);
+    int exit_code = options.no_wait
+                        ? EXIT_DONE
+                        : await_reload(api, name, monotonic_ms() + options.timeout_ms, &reply);
     if (exit_code != EXIT_DONE) return exit_code;
     if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
     else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else printf("%s: %s\n", name, option_no_wait ? "asked to reload" : "reloaded");
+    else printf("%s: %s\n", name, options.no_wait ? "asked to reload" : "reloaded");
     return EXIT_DONE;
 }
 
-int reload_command(int argc, char **argv)
+static int run_reload(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    struct command_line line = {
-        .usage = "NAME... [OPTION...]",
-        .summary =
-            "Reloads children as their specs say, one after the other, up to the first failure.",
-        .options = options,
-        .arguments_min = 1,
-        .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    for (int i = 0; api != NULL && i < line.count && exit_code == EXIT_DONE; i++)
-        exit_code = reload_child(api, line.arguments[i], timeout_ms);
+    for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++)
+        exit_code = reload_child(call->api, call->arguments[i]);
     return exit_code;
 }
+
+const struct command reload_command = {
+    .name = "reload",
+    .summary = "Make a child read its configuration again",
+    .usage = "NAME... [OPTION...]",
+    .description =
+        "Reloads children as their specs say, one after the other, up to the first failure.",
+    .arguments = {1, UNLIMITED},
+    .options = {reload_options},
+    .run = run_reload,
+};

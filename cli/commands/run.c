@@ -7,28 +7,26 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TIMEOUT_DEFAULT_MS 30000
+static struct {
+    bool new, dry_run, attach, no_wait;
+    int64_t timeout_ms; /* -1: not given */
+    enum wait_option wait;
+} options = {.timeout_ms = -1};
 
-static char *option_timeout;
-static gboolean option_wait, option_no_wait, option_follow, option_new, option_dry_run;
-
-static const GOptionEntry own_options[] = {
-    {"new", 0, 0, G_OPTION_ARG_NONE, &option_new,
-     "Fail if the name is taken, instead of updating the child", NULL},
-    {"dry-run", 0, 0, G_OPTION_ARG_NONE, &option_dry_run,
-     "Validate the spec without changing anything", NULL},
-    {"wait", 'w', 0, G_OPTION_ARG_NONE, &option_wait,
-     "Wait until the child is ready (default); for a job or with --wait=completed, until it exits",
-     NULL},
-    {"attach", 'a', 0, G_OPTION_ARG_NONE, &option_follow,
-     "Run it as a job: print its output, and exit with its exit code", NULL},
-    {"follow", 'f', 0, G_OPTION_ARG_NONE, &option_follow, "The same as --attach", NULL},
-    {"no-wait", 0, 0, G_OPTION_ARG_NONE, &option_no_wait, "Return once the spec is accepted", NULL},
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
+static const struct cli_option run_options[] = {
+    {"new", 0, OPTION_FLAG(&options.new),
+     "Fail if the name is taken, instead of updating the child"},
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Validate the spec without changing anything"},
+    {"wait", 'w', OPTION_WAIT(&options.wait),
+     "Wait until the child is ready (default); for a job or with --wait=completed, until it exits"},
+    {"attach", 'a', OPTION_FLAG(&options.attach),
+     "Run it as a job: print its output, and exit with its exit code"},
+    {"follow", 'f', OPTION_FLAG(&options.attach), "The same as --attach"},
+    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the spec is accepted"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
      "Maximum time to wait (default: 30s, plus the child's stop and startup time; no limit for a "
-     "job's exit)",
-     "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+     "job's exit)"},
+    {0},
 };
 
 /* Did this very write change the record? */
@@ -40,7 +38,7 @@ static bool has_changed(const struct reply *reply)
 /* What a good answer to the write says. */
 static const char *outcome(const struct reply *reply)
 {
-    if (option_dry_run) return "accepted (dry run): nothing was changed";
+    if (options.dry_run) return "accepted (dry run): nothing was changed";
     if (reply->status == 201) return "created";
     return has_changed(reply) ? "changed" : "unchanged";
 }
@@ -50,14 +48,14 @@ static bool put_child(struct api *api, const cJSON *spec, struct reply *reply)
     const char *supervisor = json_text(spec, "supervisor");
     g_autofree char *name = encoded(json_text(spec, "name"));
     g_autofree char *above = encoded(supervisor == NULL ? "default" : supervisor);
-    g_autofree char *path = option_new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
-                                       : g_strconcat("/v1/children/", name, NULL);
-    g_autofree char *query = g_strconcat(path, option_dry_run ? "?dry_run" : "", NULL);
+    g_autofree char *path = options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
+                                        : g_strconcat("/v1/children/", name, NULL);
+    g_autofree char *query = g_strconcat(path, options.dry_run ? "?dry_run" : "", NULL);
     g_autofree char *body = cJSON_PrintUnformatted(spec);
-    struct question question = {.method = option_new ? "POST" : "PUT",
+    struct question question = {.method = options.new ? "POST" : "PUT",
                                 .path = query,
                                 .body = body,
-                                .awaits_room = !option_dry_run};
+                                .awaits_room = !options.dry_run};
     return api_ask(api, &question, reply);
 }
 
@@ -119,14 +117,14 @@ static bool refuse_second_run(const char *name, const struct former *former, str
 
 static bool is_chatty(void)
 {
-    return output_is_for_people() && !option_follow; /* then all that is printed is the job's */
+    return output_is_for_people() && !options.attach; /* then all that is printed is the job's */
 }
 
 /* Writes the spec, and sees to it that this leads to a run. */
 static bool begin(struct api *api, const cJSON *spec, struct former *former, struct reply *reply)
 {
     const char *name = json_text(spec, "name");
-    if (!option_new && !option_dry_run) *former = look_up(api, name);
+    if (!options.new && !options.dry_run) *former = look_up(api, name);
     if (!put_child(api, spec, reply)) return false;
     if (is_chatty()) printf("%s: %s\n", name, outcome(reply));
     fflush(stdout);
@@ -146,32 +144,31 @@ static void print_result(const char *name, const struct reply *reply, bool waite
 }
 
 static int await_end(struct api *api, const char *name, const struct former *former,
-                     int64_t timeout_ms, struct reply *reply)
+                     struct reply *reply)
 {
     struct job job = {.name = name,
-                      .timeout_ms = option_timeout != NULL ? timeout_ms : INT64_MAX,
-                      .shows_output = option_follow,
+                      .timeout_ms = options.timeout_ms >= 0 ? options.timeout_ms : INT64_MAX,
+                      .shows_output = options.attach,
                       .former_epoch = former->epoch,
                       .former_end = former->end};
     int exit_code = job_await(api, &job, reply);
-    if (exit_code == EXIT_DONE && !option_follow) print_result(name, reply, true);
+    if (exit_code == EXIT_DONE && !options.attach) print_result(name, reply, true);
     return exit_code;
 }
 
-static int run_child(struct api *api, const cJSON *spec, bool to_its_end, int64_t timeout_ms)
+static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
 {
     const char *name = json_text(spec, "name");
-    bool waits = !option_no_wait && !option_dry_run;
+    bool waits = !options.no_wait && !options.dry_run;
     reply_autoclear struct reply reply = {0};
     int exit_code = EXIT_DONE;
     struct former former = {.there = false};
     bool good = begin(api, spec, &former, &reply);
     if (good && waits && to_its_end) {
-        exit_code = await_end(api, name, &former, timeout_ms, &reply);
+        exit_code = await_end(api, name, &former, &reply);
     } else {
         if (good && waits) {
-            struct wait wait = wait_for(WAIT_RUNNING, timeout_ms);
-            if (option_timeout == NULL) wait.patience_ms = timeout_ms;
+            struct wait wait = wait_for_option(WAIT_RUNNING, options.timeout_ms);
             wait.index = reply.index;
             wait.generation = (uint64_t)json_number(reply.json, "generation");
             good = wait_child(api, name, &wait, &reply);
@@ -183,43 +180,39 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end, int64_
     return exit_code;
 }
 
-int run_command(int argc, char **argv)
+static int run(const struct invocation *call)
 {
-    g_autofree GOptionEntry *options = options_join(own_options, spec_options);
-    int exit_code = EXIT_DONE;
-    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    struct command_line line = {
-        .usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
-        .summary =
-            "Creates or updates a child and waits until it is running. A child that has exited\n"
-            "is started again. It counts as ready once it has run for a second.\n\n"
-            "  brood run web --port http --env MODE=prod -- \\\n"
-            "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
-            "A job is a child with --restart transient or temporary. With --attach or\n"
-            "--wait=completed, brood waits for it to finish and exits with its exit code; both\n"
-            "imply --restart temporary.\n\n"
-            "  brood run migrate --attach --timeout 10m -- /srv/shop/migrate up",
-        .options = options,
-        .has_goal = true,
-        .arguments_min = 1,
-        .arguments_max = 1,
-        .has_rest = true};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (line.rest == NULL || line.rest[0] == NULL)
-        return command_fail(EXIT_USAGE, "no command given; usage: brood run %s", line.usage);
-    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    g_autoptr(cJSON) spec = spec_from_options(line.arguments[0], line.rest);
-    if (spec == NULL) return EXIT_USAGE;
-    bool to_its_end = option_follow || line.until_completed;
+    if (call->rest == NULL || call->rest[0] == NULL)
+        return command_fail(EXIT_USAGE, "no command given; usage: brood run %s",
+                            call->command->usage);
+    g_autoptr(cJSON) spec = spec_from_options(call->arguments[0], call->rest);
+    bool to_its_end = options.attach || options.wait == UNTIL_COMPLETED;
     if (to_its_end && json_text(spec, "restart") == NULL)
         cJSON_AddStringToObject(spec, "restart", "temporary");
     bool is_job = json_text(spec, "restart") != NULL && !json_is(spec, "restart", "permanent");
-    if (to_its_end && (!is_job || option_no_wait)) {
+    if (to_its_end && (!is_job || options.no_wait)) {
         return command_fail(EXIT_USAGE, "--attach and --wait=completed wait for the end of a job: "
                                         "leave out --restart permanent and --no-wait");
     }
-    to_its_end = to_its_end || (is_job && option_wait && !line.until_running);
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    return run_child(api, spec, to_its_end, timeout_ms);
+    to_its_end = to_its_end || (is_job && options.wait == UNTIL_DEFAULT);
+    return run_child(call->api, spec, to_its_end);
 }
+
+const struct command run_command = {
+    .name = "run",
+    .summary = "Run a command as a supervised child",
+    .usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
+    .description =
+        "Creates or updates a child and waits until it is running. A child that has exited\n"
+        "is started again. It counts as ready once it has run for a second.\n\n"
+        "  brood run web --port http --env MODE=prod -- \\\n"
+        "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
+        "A job is a child with --restart transient or temporary. With --attach or\n"
+        "--wait=completed, brood waits for it to finish and exits with its exit code; both\n"
+        "imply --restart temporary.\n\n"
+        "  brood run migrate --attach --timeout 10m -- /srv/shop/migrate up",
+    .arguments = {1, 1},
+    .options = {run_options, spec_options},
+    .has_rest = true,
+    .run = run,
+};

@@ -1,9 +1,7 @@
 /* secret: list, set and remove the secrets of children; make a key to seal them with. */
 #include "base/new_file.h"
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "cli/output/table.h"
 #include "cli/secret_input.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -13,42 +11,41 @@
 
 #define TRIES 10 /* a child's index also moves with its status */
 
-static void print_table(const cJSON *secrets)
+static void cell_key(struct table *table, const cJSON *member)
 {
-    static const char *const headings[] = {"VARIABLE", "SET AT", "SEALED WITH", NULL};
-    struct table *table = table_new(headings);
-    const cJSON *secret = NULL;
-    cJSON_ArrayForEach(secret, secrets)
-    {
-        table_add(table, secret->string);
-        table_add(table, json_text(secret, "set_at"));
-        table_add(table, json_text(secret, "sealed_with"));
-    }
-    show_table(table);
+    table_add(table, member->string);
 }
 
-int secret_command(int argc, char **argv)
+static const struct column secret_columns[] = {
+    {"VARIABLE", NULL, cell_key},
+    {"SET AT", "set_at", cell_text},
+    {"SEALED WITH", "sealed_with", cell_text},
+    {0},
+};
+
+static int run_secret(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NAME",
-        .summary = "Lists a child's secrets, and when they were set. Nothing shows their values.\n"
-                   "See also 'brood secret set', 'brood secret rm' and 'brood secret key'.",
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    g_autofree char *path = api_path("/v1/children/", line.arguments[0], "");
+    g_autofree char *path = api_path("/v1/children/", call->arguments[0], "");
     reply_autoclear struct reply reply = {0};
-    if (!api_get(api, path, &reply)) return reply_fail(&reply);
+    if (!api_get(call->api, path, &reply)) return reply_fail(&reply);
     const cJSON *secrets = json_member(json_member(reply.json, "spec"), "secrets"), *secret = NULL;
     g_autofree char *text = cJSON_PrintUnformatted(secrets);
     if (global_options.output == OUTPUT_JSON) puts(text != NULL ? text : "{}");
-    else if (global_options.output != OUTPUT_NAME) print_table(secrets);
+    else if (global_options.output != OUTPUT_NAME)
+        show_table(columns_table(secret_columns, secrets));
     else cJSON_ArrayForEach(secret, secrets) puts(secret->string);
     return EXIT_DONE;
 }
+
+const struct command secret_command = {
+    .name = "secret",
+    .summary = "List a child's secrets, without their values",
+    .usage = "NAME",
+    .description = "Lists a child's secrets, and when they were set. Nothing shows their values.\n"
+                   "See also 'brood secret set', 'brood secret rm' and 'brood secret key'.",
+    .arguments = {1, 1},
+    .run = run_secret,
+};
 
 /* Writes back the spec of `child` with one secret changed, unless the child has changed since. */
 static bool put_back(struct api *api, const char *path, cJSON *child, const char *variable,
@@ -68,11 +65,8 @@ static bool put_back(struct api *api, const char *path, cJSON *child, const char
 }
 
 /* `value` NULL removes it. */
-static int change(const char *name, const char *variable, const char *value)
+static int change(struct api *api, const char *name, const char *variable, const char *value)
 {
-    int exit_code = EXIT_DONE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
     g_autofree char *path = api_path("/v1/children/", name, "");
     reply_autoclear struct reply before = {0}, after = {0};
     for (unsigned tries = 1;; tries++) {
@@ -89,53 +83,48 @@ static int change(const char *name, const char *variable, const char *value)
     return EXIT_DONE;
 }
 
-int secret_set_command(int argc, char **argv)
+static int run_secret_set(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NAME VARIABLE",
-        .summary = "Sets a secret from standard input; on a terminal, asks for it without echo.\n"
-                   "A running child is restarted if the value is new.\n\n"
-                   "  brood secret set web DB_PASSWORD <password.txt",
-        .arguments_min = 2,
-        .arguments_max = 2};
     g_autoptr(GError) error = NULL;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (strchr(line.arguments[1], '=') != NULL)
+    if (strchr(call->arguments[1], '=') != NULL)
         return command_fail(EXIT_USAGE, "give the value on standard input, not after '='");
     g_autofree char *value =
         isatty(STDIN_FILENO) ? g_strdup(getpass("Value: ")) : secret_read_file("-", &error);
     if (value == NULL || *value == '\0')
         return command_fail(EXIT_USAGE, "%s", error != NULL ? error->message : "no value is given");
-    return change(line.arguments[0], line.arguments[1], value);
+    return change(call->api, call->arguments[0], call->arguments[1], value);
 }
 
-int secret_remove_command(int argc, char **argv)
+const struct command secret_set_command = {
+    .name = "secret set",
+    .summary = "Set a child's secret from standard input",
+    .usage = "NAME VARIABLE",
+    .description = "Sets a secret from standard input; on a terminal, asks for it without echo.\n"
+                   "A running child is restarted if the value is new.\n\n"
+                   "  brood secret set web DB_PASSWORD <password.txt",
+    .arguments = {2, 2},
+    .run = run_secret_set,
+};
+
+static int run_secret_remove(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "NAME VARIABLE",
-                                .summary = "Removes a secret. A running child is restarted.\n\n"
-                                           "  brood secret rm web DB_PASSWORD",
-                                .arguments_min = 2,
-                                .arguments_max = 2};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return change(line.arguments[0], line.arguments[1], NULL);
+    return change(call->api, call->arguments[0], call->arguments[1], NULL);
 }
 
-int secret_key_command(int argc, char **argv)
+const struct command secret_remove_command = {
+    .name = "secret rm",
+    .summary = "Remove a child's secret",
+    .usage = "NAME VARIABLE",
+    .description = "Removes a secret. A running child is restarted.\n\n"
+                   "  brood secret rm web DB_PASSWORD",
+    .arguments = {2, 2},
+    .run = run_secret_remove,
+};
+
+static int run_secret_key(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "FILE",
-        .summary =
-            "Writes a new key for --secrets-key-file, readable only by its owner. All servers\n"
-            "need the same one. Keep a copy apart from the backups.\n\n"
-            "  brood secret key /etc/brood/secrets.key",
-        .plain = true,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    const char *path = line.arguments[0];
+    const char *path = call->arguments[0];
     uint8_t random[32];
     if (getentropy(random, sizeof random) != 0)
         return command_fail(EXIT_FAILED, "get random bytes: %s", g_strerror(errno));
@@ -148,3 +137,16 @@ int secret_key_command(int argc, char **argv)
     if (fd >= 0) close(fd);
     return exit_code;
 }
+
+const struct command secret_key_command = {
+    .name = "secret key",
+    .summary = "Make a key that seals secrets on disk",
+    .usage = "FILE",
+    .description =
+        "Writes a new key for --secrets-key-file, readable only by its owner. All servers\n"
+        "need the same one. Keep a copy apart from the backups.\n\n"
+        "  brood secret key /etc/brood/secrets.key",
+    .arguments = {1, 1},
+    .api = API_NONE,
+    .run = run_secret_key,
+};

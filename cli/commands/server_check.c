@@ -4,15 +4,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static char *data_dir;
-static gint64 up_to;
+static struct {
+    char *data_dir;
+    int64_t index;
+} options;
 
-static const GOptionEntry options[] = {{"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &data_dir,
-                                        "Data directory of a stopped server", "DIR"},
-                                       {"index", 0, 0, G_OPTION_ARG_INT64, &up_to,
-                                        "Hash the state at this log index (default: the last)",
-                                        "N"},
-                                       {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
+static const struct cli_option check_options[] = {
+    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"), "Data directory of a stopped server"},
+    {"index", 0, OPTION_NUMBER(&options.index, "N"),
+     "Hash the state at this log index (default: the last)"},
+    {0},
+};
 
 static void print(const struct raft_inspect *report)
 {
@@ -28,25 +30,29 @@ static void print(const struct raft_inspect *report)
     printf("sha256    %s\n", report->digest);
 }
 
-int server_check_command(int argc, char **argv)
+static int run_server_check(const struct invocation *call)
 {
-    struct command_line line = {
-        .usage = "--data-dir DIR [--index N]",
-        .summary =
-            "Checks that a stopped server's data directory loads, and prints the range of its\n"
-            "log and a hash of its state. Changes nothing.\n\n"
-            "All servers print the same sha256 for the same committed index. The last entries\n"
-            "of a log may be uncommitted; /metrics shows a running cluster's commit index.",
-        .options = options,
-        .plain = true};
+    (void)call;
     g_autoptr(GError) error = NULL;
     struct raft_inspect report;
-    int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
-    if (up_to < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
-    if (!raft_inspect_directory(data_dir, (uint64_t)up_to, &report, &error))
+    if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
+    if (options.index < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
+    if (!raft_inspect_directory(options.data_dir, (uint64_t)options.index, &report, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     print(&report);
     return EXIT_DONE;
 }
+
+const struct command server_check_command = {
+    .name = "server check",
+    .summary = "Check a stopped server's data directory",
+    .usage = "--data-dir DIR [--index N]",
+    .description =
+        "Checks that a stopped server's data directory loads, and prints the range of its\n"
+        "log and a hash of its state. Changes nothing.\n\n"
+        "All servers print the same sha256 for the same committed index. The last entries\n"
+        "of a log may be uncommitted; /metrics shows a running cluster's commit index.",
+    .options = {check_options},
+    .api = API_NONE,
+    .run = run_server_check,
+};

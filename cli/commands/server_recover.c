@@ -11,21 +11,19 @@
 #include <string.h>
 #include <unistd.h>
 
-static char *option_data_dir, *option_http, *option_raft;
-static gboolean option_show, option_yes;
+static struct {
+    char *data_dir, *http, *raft;
+    bool show, yes;
+} options;
 
-static const GOptionEntry options[] = {
-    {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir, "The server's data directory",
-     "DIR"},
-    {"show", 0, 0, G_OPTION_ARG_NONE, &option_show, "Describe the log without changing anything",
-     NULL},
-    {"http", 0, 0, G_OPTION_ARG_STRING, &option_http,
-     "New advertised API address (default: unchanged)", "HOST:PORT"},
-    {"raft", 0, 0, G_OPTION_ARG_STRING, &option_raft, "New Raft address (default: unchanged)",
-     "HOST:PORT"},
-    {"yes", 0, 0, G_OPTION_ARG_NONE, &option_yes, "Make this server the only member of its cluster",
-     NULL},
-    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL},
+static const struct cli_option recover_options[] = {
+    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"), "The server's data directory"},
+    {"show", 0, OPTION_FLAG(&options.show), "Describe the log without changing anything"},
+    {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),
+     "New advertised API address (default: unchanged)"},
+    {"raft", 0, OPTION_TEXT(&options.raft, "HOST:PORT"), "New Raft address (default: unchanged)"},
+    {"yes", 0, OPTION_FLAG(&options.yes), "Make this server the only member of its cluster"},
+    {0},
 };
 
 static const char *role_name(unsigned role)
@@ -75,13 +73,13 @@ static int recover(const struct raft_files *found)
                             "this is the last one, from a backup of it");
     }
     /* The log last: until that is done the server does not start. */
-    bool moved = option_raft != NULL || option_http != NULL;
-    if (moved && !identity_file_readdress(option_data_dir, option_raft, option_http, &error))
+    bool moved = options.raft != NULL || options.http != NULL;
+    if (moved && !identity_file_readdress(options.data_dir, options.raft, options.http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     /* The state may not know this server yet: it is a restored one, whose restore was interrupted.
      */
-    g_autofree char *http = identity_file_http(option_data_dir);
-    if (!raft_node_recover(option_data_dir, option_raft, http, &error))
+    g_autofree char *http = identity_file_http(options.data_dir);
+    if (!raft_node_recover(options.data_dir, options.raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     printf("\nIt is the only server of its cluster now, in a new era. Agents register again.\n"
            "Running children that this server knows keep running; the rest are placed after\n"
@@ -96,19 +94,19 @@ static int look_and_recover(void)
     g_autoptr(GError) error = NULL;
     struct raft_directory_mark mark;
     struct raft_files found;
-    g_autofree char *files = g_build_filename(option_data_dir, "raft", NULL);
-    if (!raft_directory_read_mark(option_data_dir, &mark, &error))
+    g_autofree char *files = g_build_filename(options.data_dir, "raft", NULL);
+    if (!raft_directory_read_mark(options.data_dir, &mark, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     if (mark.phase != RAFT_DIRECTORY_INITIALISED)
-        return command_fail(EXIT_FAILED, "no server has ever run in '%s'", option_data_dir);
+        return command_fail(EXIT_FAILED, "no server has ever run in '%s'", options.data_dir);
     if (!raft_files_read(files, &found, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     int exit_code = EXIT_DONE;
     print_files(&mark, &found);
     fflush(stdout);
-    if (option_yes && !option_show) {
+    if (options.yes && !options.show) {
         exit_code = recover(&found);
-    } else if (!option_show) {
+    } else if (!options.show) {
         print_risk();
         exit_code = EXIT_USAGE;
     }
@@ -116,30 +114,34 @@ static int look_and_recover(void)
     return exit_code;
 }
 
-int server_recover_command(int argc, char **argv)
+static int run_server_recover(const struct invocation *call)
 {
-    struct command_line line = {
-        .usage = "--data-dir DIR [--show | --yes [--http HOST:PORT] [--raft HOST:PORT]]",
-        .summary =
-            "Makes a stopped server the only member of its cluster, after a majority of the\n"
-            "servers is permanently lost.\n\n"
-            "  brood server recover --data-dir /var/lib/brood --show\n\n"
-            "See docs/RECOVERY.md for when to use it, and on which server.",
-        .options = options,
-        .plain = true};
+    (void)call;
     g_autoptr(GError) error = NULL;
-    int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (option_data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is needed");
-    if (!g_file_test(option_data_dir, G_FILE_TEST_IS_DIR))
-        return command_fail(EXIT_FAILED, "there is no directory '%s'", option_data_dir);
-    if ((option_http != NULL && !config_check_advertised("http", &option_http, &error)) ||
-        (option_raft != NULL && !config_check_advertised("raft", &option_raft, &error))) {
+    if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is needed");
+    if (!g_file_test(options.data_dir, G_FILE_TEST_IS_DIR))
+        return command_fail(EXIT_FAILED, "there is no directory '%s'", options.data_dir);
+    if ((options.http != NULL && !config_check_advertised("http", &options.http, &error)) ||
+        (options.raft != NULL && !config_check_advertised("raft", &options.raft, &error))) {
         return command_fail(EXIT_USAGE, "%s", error->message);
     }
-    int lock = raft_directory_lock(option_data_dir, &error);
+    int lock = raft_directory_lock(options.data_dir, &error);
     if (lock < 0) return command_fail(EXIT_FAILED, "stop the server first: %s", error->message);
-    exit_code = look_and_recover();
+    int exit_code = look_and_recover();
     close(lock);
     return exit_code;
 }
+
+const struct command server_recover_command = {
+    .name = "server recover",
+    .summary = "Recover from the permanent loss of quorum",
+    .usage = "--data-dir DIR [--show | --yes [--http HOST:PORT] [--raft HOST:PORT]]",
+    .description =
+        "Makes a stopped server the only member of its cluster, after a majority of the\n"
+        "servers is permanently lost.\n\n"
+        "  brood server recover --data-dir /var/lib/brood --show\n\n"
+        "See docs/RECOVERY.md for when to use it, and on which server.",
+    .options = {recover_options},
+    .api = API_NONE,
+    .run = run_server_recover,
+};

@@ -4,7 +4,6 @@
 #include "base/error.h"
 #include "base/message.h"
 #include "base/new_file.h"
-#include "cli/api.h"
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
@@ -17,6 +16,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+static struct {
+    bool plain_secrets;
+    char *data_dir, *http, *raft;
+    int64_t id;
+} options;
 
 /* ---------------------------------------------------------------- what a file holds */
 
@@ -58,25 +63,29 @@ static Brood__SnapshotDescription *describe(GMappedFile *file, GError **error)
     return contents.description;
 }
 
-int snapshot_inspect_command(int argc, char **argv)
+static int run_snapshot_inspect(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "FILE [-o json]",
-                                .summary =
-                                    "Verifies a snapshot file and summarises its contents.\n\n"
-                                    "  brood snapshot inspect brood.snapshot",
-                                .arguments_min = 1,
-                                .arguments_max = 1};
     g_autoptr(GError) error = NULL;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    g_autoptr(GMappedFile) file = g_mapped_file_new(line.arguments[0], FALSE, &error);
+    g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     message_autofree Brood__SnapshotDescription *description = describe(file, &error);
     if (description == NULL)
-        exit_code = command_fail(EXIT_FAILED, "'%s': %s", line.arguments[0], error->message);
+        exit_code = command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
     else print_description(description);
     return exit_code;
 }
+
+const struct command snapshot_inspect_command = {
+    .name = "snapshot inspect",
+    .summary = "Verify and summarise a snapshot file",
+    .usage = "FILE [-o json]",
+    .description = "Verifies a snapshot file and summarises its contents.\n\n"
+                   "  brood snapshot inspect brood.snapshot",
+    .arguments = {1, 1},
+    .api = API_ON_DEMAND,
+    .run = run_snapshot_inspect,
+};
 
 /* ---------------------------------------------------------------- saving */
 
@@ -119,12 +128,11 @@ static void remove_at_end_signal(const struct new_file *file)
     sigaction(SIGTERM, &action, NULL);
 }
 
-static gboolean option_plain_secrets;
-
-static const GOptionEntry save_options[] = {
-    {"plain-secrets", 0, 0, G_OPTION_ARG_NONE, &option_plain_secrets,
-     "Save even if the file will hold secrets that are not sealed", NULL},
-    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
+static const struct cli_option save_options[] = {
+    {"plain-secrets", 0, OPTION_FLAG(&options.plain_secrets),
+     "Save even if the file will hold secrets that are not sealed"},
+    {0},
+};
 
 static int save(struct api *api, const char *path)
 {
@@ -135,7 +143,7 @@ static int save(struct api *api, const char *path)
     if (saving.file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     remove_at_end_signal(saving.file);
     struct question question = {.method = "GET", .path = "/v1/cluster/snapshot"};
-    if (option_plain_secrets) question.path = "/v1/cluster/snapshot?plain_secrets";
+    if (options.plain_secrets) question.path = "/v1/cluster/snapshot?plain_secrets";
     api_stream(api, &question, on_bytes, &saving, &reply);
     if (reply.exit_code != EXIT_DONE) exit_code = reply_fail(&reply);
     else if (saving.error != NULL || !check_and_keep(&saving))
@@ -145,52 +153,47 @@ static int save(struct api *api, const char *path)
     return exit_code;
 }
 
-int snapshot_save_command(int argc, char **argv)
+static int run_snapshot_save(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "FILE [-o json]",
-        .summary =
-            "Saves a consistent snapshot of the cluster's state and prints a summary. Only the\n"
-            "owner can read the file, because specs may contain secrets. An existing file is\n"
-            "replaced only once the new one is complete.\n\n"
-            "  brood snapshot save brood.snapshot",
-        .options = save_options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    return save(api, line.arguments[0]);
+    return save(call->api, call->arguments[0]);
 }
 
-int snapshot_command(int argc, char **argv)
-{
-    int exit_code = EXIT_USAGE;
-    struct command_line line = {
-        .usage = "save FILE | inspect FILE | restore FILE",
-        .summary = "Saves, inspects and restores snapshots of the cluster's state.\n"
+const struct command snapshot_save_command = {
+    .name = "snapshot save",
+    .summary = "Save the cluster's state to a file",
+    .usage = "FILE [-o json]",
+    .description =
+        "Saves a consistent snapshot of the cluster's state and prints a summary. Only the\n"
+        "owner can read the file, because specs may contain secrets. An existing file is\n"
+        "replaced only once the new one is complete.\n\n"
+        "  brood snapshot save brood.snapshot",
+    .arguments = {1, 1},
+    .options = {save_options},
+    .run = run_snapshot_save,
+};
+
+const struct command snapshot_command = {
+    .name = "snapshot",
+    .summary = "Back up and restore the cluster's state",
+    .usage = "save FILE | inspect FILE | restore FILE",
+    .description = "Saves, inspects and restores snapshots of the cluster's state.\n"
                    "See docs/RECOVERY.md for how to rebuild a cluster from one.",
-        .plain = true,
-        .arguments_max = -1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return command_fail(EXIT_USAGE, "usage: brood snapshot %s", line.usage);
-}
+    .arguments = {0, UNLIMITED},
+    .api = API_NONE,
+    .run = command_fail_usage,
+};
 
 /* ------------------------------------------------------------------ restoring */
 
-static char *option_data_dir, *option_http, *option_raft;
-static gint64 option_id;
-
-static const GOptionEntry options[] = {
-    {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir,
-     "Data directory to create; must be empty if it exists", "DIR"},
-    {"id", 0, 0, G_OPTION_ARG_INT64, &option_id, "Id of the new server", "N"},
-    {"http", 0, 0, G_OPTION_ARG_FILENAME, &option_http, "Advertised API address of the new server",
-     "HOST:PORT"},
-    {"raft", 0, 0, G_OPTION_ARG_FILENAME, &option_raft, "Raft address of the new server",
-     "HOST:PORT"},
-    {NULL, 0, 0, G_OPTION_ARG_NONE, NULL, NULL, NULL}};
+static const struct cli_option restore_options[] = {
+    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+     "Data directory to create; must be empty if it exists"},
+    {"id", 0, OPTION_NUMBER(&options.id, "N"), "Id of the new server"},
+    {"http", 0, OPTION_TEXT(&options.http, "HOST:PORT"),
+     "Advertised API address of the new server"},
+    {"raft", 0, OPTION_TEXT(&options.raft, "HOST:PORT"), "Raft address of the new server"},
+    {0},
+};
 
 /* Nothing of what somebody else has there is ever touched. A new disk has lost+found. */
 static bool is_empty(const char *path, GError **error)
@@ -212,27 +215,27 @@ static bool is_empty(const char *path, GError **error)
 /* The server's own document first: without its log it is none that could be started. */
 static bool make_server(const struct snapshot_file_contents *contents, GError **error)
 {
-    struct server_identity_options identity = {.data_dir = option_data_dir,
-                                               .id = (uint64_t)option_id,
-                                               .raft = option_raft,
-                                               .http = option_http,
+    struct server_identity_options identity = {.data_dir = options.data_dir,
+                                               .id = (uint64_t)options.id,
+                                               .raft = options.raft,
+                                               .http = options.http,
                                                .initialised = true};
-    struct raft_node_restore restore = {.id = (uint64_t)option_id,
-                                        .raft = option_raft,
-                                        .http = option_http,
+    struct raft_node_restore restore = {.id = (uint64_t)options.id,
+                                        .raft = options.raft,
+                                        .http = options.http,
                                         .records = contents->records,
                                         .size = contents->size};
     return identity_file_begin(&identity, error) &&
-           raft_node_restore(option_data_dir, &restore, error);
+           raft_node_restore(options.data_dir, &restore, error);
 }
 
 static bool restore_locked(const struct snapshot_file_contents *contents, GError **error)
 {
-    int lock = raft_directory_lock(option_data_dir, error);
+    int lock = raft_directory_lock(options.data_dir, error);
     if (lock < 0) return false;
-    bool done = is_empty(option_data_dir, error);
+    bool done = is_empty(options.data_dir, error);
     if (done && !make_server(contents, error)) {
-        g_prefix_error(error, "empty '%s' and try again: ", option_data_dir);
+        g_prefix_error(error, "empty '%s' and try again: ", options.data_dir);
         done = false;
     }
     close(lock);
@@ -253,15 +256,15 @@ static bool restore(GMappedFile *file, GError **error)
     bool done = known && restore_locked(&contents, error);
     if (done) {
         /* A server refuses to listen beyond loopback without certificates. */
-        bool local = address_is_loopback(option_raft) && address_is_loopback(option_http);
+        bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
                ", with %" G_GUINT64_FORMAT " children, and is the only one of its cluster.\n"
                "Start it: brood server --id %" G_GINT64_FORMAT
                " --data-dir %s --http %s --raft %s%s\n"
                "Others join with empty directories, new ids, and --join %s\n",
-               option_id, contents.description->revision, contents.description->children, option_id,
-               option_data_dir, option_http, option_raft, tls, option_http);
+               options.id, contents.description->revision, contents.description->children,
+               options.id, options.data_dir, options.http, options.raft, tls, options.http);
     }
     brood__snapshot_description__free_unpacked(contents.description, NULL);
     return done;
@@ -269,38 +272,41 @@ static bool restore(GMappedFile *file, GError **error)
 
 static bool check_options(GError **error)
 {
-    if (option_data_dir == NULL || option_http == NULL || option_raft == NULL)
+    if (options.data_dir == NULL || options.http == NULL || options.raft == NULL)
         return error_set(error, ERROR_INVALID, "--data-dir, --id, --http and --raft are needed");
-    if (option_id < 1 || option_id > G_MAXINT32)
+    if (options.id < 1 || options.id > G_MAXINT32)
         return error_set(error, ERROR_INVALID, "--id must lie between 1 and %d", G_MAXINT32);
-    return config_check_advertised("http", &option_http, error) &&
-           config_check_advertised("raft", &option_raft, error);
+    return config_check_advertised("http", &options.http, error) &&
+           config_check_advertised("raft", &options.raft, error);
 }
 
-int snapshot_restore_command(int argc, char **argv)
+static int run_snapshot_restore(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
-        .summary =
-            "Creates a server's data directory from a snapshot. That server starts as the only\n"
-            "member of its cluster. Existing data is never overwritten.\n\n"
-            "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
-            "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
-            "See docs/RECOVERY.md for the whole procedure.",
-        .options = options,
-        .plain = true,
-        .arguments_min = 1,
-        .arguments_max = 1};
     g_autoptr(GError) error = NULL;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (!check_options(&error)) return command_fail(EXIT_USAGE, "%s", error->message);
-    GMappedFile *file = g_mapped_file_new(line.arguments[0], FALSE, &error);
+    GMappedFile *file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     if (!restore(file, &error)) {
         exit_code =
-            command_fail(EXIT_FAILED, "restore '%s': %s", line.arguments[0], error->message);
+            command_fail(EXIT_FAILED, "restore '%s': %s", call->arguments[0], error->message);
     }
     g_mapped_file_unref(file);
     return exit_code;
 }
+
+const struct command snapshot_restore_command = {
+    .name = "snapshot restore",
+    .summary = "Create a server's data directory from a snapshot",
+    .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
+    .description =
+        "Creates a server's data directory from a snapshot. That server starts as the only\n"
+        "member of its cluster. Existing data is never overwritten.\n\n"
+        "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
+        "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
+        "See docs/RECOVERY.md for the whole procedure.",
+    .arguments = {1, 1},
+    .options = {restore_options},
+    .api = API_NONE,
+    .run = run_snapshot_restore,
+};

@@ -11,12 +11,14 @@
 #define CHILDREN_MAX 1000        /* of each state, a page: more say nothing more */
 #define SHOWN_MAX 12
 
-static char *option_timeout;
+static struct {
+    int64_t timeout_ms;
+} options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
-static const GOptionEntry options[] = {
-    {"timeout", 't', 0, G_OPTION_ARG_FILENAME, &option_timeout,
-     "Maximum time to wait for the servers (default: 10s)", "DURATION"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option status_options[] = {
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait for the servers (default: 10s)"},
+    {0},
 };
 
 /* ---------------------------------------------------------------- asking */
@@ -136,23 +138,11 @@ static void print_status(const cJSON *status)
     }
 }
 
-int status_command(int argc, char **argv)
+static int run_status(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
-    int64_t timeout_ms = TIMEOUT_DEFAULT_MS;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary =
-            "Checks the cluster's health, and lists problems with advice for each. Exits with\n"
-            "0 if all is well, 1 if there are problems, and 8 if there is no leader or no\n"
-            "server answers in time.",
-        .options = options};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!option_duration("timeout", option_timeout, &timeout_ms)) return EXIT_USAGE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
-    api_limit(api, timeout_ms);
-    g_autoptr(cJSON) status = get_status(api, &exit_code);
+    api_limit(call->api, options.timeout_ms);
+    g_autoptr(cJSON) status = get_status(call->api, &exit_code);
     if (global_options.output == OUTPUT_JSON) {
         g_autofree char *text = cJSON_PrintUnformatted(status);
         puts(text);
@@ -162,3 +152,15 @@ int status_command(int argc, char **argv)
     fflush(stdout);
     return exit_code;
 }
+
+const struct command status_command = {
+    .name = "status",
+    .summary = "Check the cluster's health",
+    .usage = "[OPTION...]",
+    .description =
+        "Checks the cluster's health, and lists problems with advice for each. Exits with\n"
+        "0 if all is well, 1 if there are problems, and 8 if there is no leader or no\n"
+        "server answers in time.",
+    .options = {status_options},
+    .run = run_status,
+};

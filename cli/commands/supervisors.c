@@ -1,10 +1,9 @@
 /* supervisors: lists them, with the counts of their children. */
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 
 /* Such as "3 in 10 s, stop_all". */
-static void add_limit(struct table *table, const cJSON *supervisor)
+static void cell_limit(struct table *table, const cJSON *supervisor)
 {
     const cJSON *max = json_member(supervisor, "max_restarts");
     if (!cJSON_IsNumber(max)) {
@@ -16,7 +15,7 @@ static void add_limit(struct table *table, const cJSON *supervisor)
 }
 
 /* Why it has stopped everything, or what it is about to do. */
-static void add_reason(struct table *table, const cJSON *supervisor)
+static void cell_reason(struct table *table, const cJSON *supervisor)
 {
     const cJSON *plan = json_member(supervisor, "plan");
     const char *reason = json_text(supervisor, "reason");
@@ -30,34 +29,35 @@ static void add_reason(struct table *table, const cJSON *supervisor)
     }
 }
 
-static void print_supervisors(const cJSON *items)
+static void cell_maximum(struct table *table, const cJSON *max)
 {
-    static const char *const headings[] = {"NAME",   "STRATEGY", "MAX",    "RESTARTS", "SPECS",
-                                           "ACTIVE", "STOPPED",  "FAILED", "REASON",   NULL};
-    static const char *const counted[] = {"specs", "active", "stopped", "failed"};
-    struct table *table = table_new(headings);
-    const cJSON *supervisor = NULL;
-    cJSON_ArrayForEach(supervisor, items)
-    {
-        const cJSON *counts = json_member(supervisor, "counts");
-        const cJSON *max = json_member(supervisor, "max_children");
-        table_add(table, json_text(supervisor, "name"));
-        table_add(table, json_text(supervisor, "strategy"));
-        if (cJSON_IsNumber(max)) table_add_format(table, "%.0f", max->valuedouble);
-        else table_add(table, NULL);
-        add_limit(table, supervisor);
-        for (size_t i = 0; i < G_N_ELEMENTS(counted); i++)
-            table_add_format(table, "%.0f", json_number(counts, counted[i]));
-        add_reason(table, supervisor);
-    }
-    show_table(table);
+    if (cJSON_IsNumber(max)) cell_number(table, max);
+    else table_add(table, NULL);
 }
 
-int supervisors_command(int argc, char **argv)
+static const struct column supervisor_columns[] = {
+    {"NAME", "name", cell_text},
+    {"STRATEGY", "strategy", cell_text},
+    {"MAX", "max_children", cell_maximum},
+    {"RESTARTS", NULL, cell_limit},
+    {"SPECS", "counts.specs", cell_number},
+    {"ACTIVE", "counts.active", cell_number},
+    {"STOPPED", "counts.stopped", cell_number},
+    {"FAILED", "counts.failed", cell_number},
+    {"REASON", NULL, cell_reason},
+    {0},
+};
+
+static int run_supervisors(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary = "Lists the supervisors and counts their children."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return show_list("/v1/supervisors", "items", print_supervisors);
+    return show_list(call->api,
+                     &(struct listing){.path = "/v1/supervisors", .columns = supervisor_columns});
 }
+
+const struct command supervisors_command = {
+    .name = "supervisors",
+    .summary = "List the supervisors",
+    .usage = "[OPTION...]",
+    .description = "Lists the supervisors and counts their children.",
+    .run = run_supervisors,
+};

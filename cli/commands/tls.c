@@ -12,14 +12,16 @@
 #define DAYS_MAX 36500
 #define HOSTS_MAX 100
 
-static char *option_dir, *option_server, *option_agent, *option_client;
-static char **option_hosts;
-static int option_ca_days = 3650, option_days = 365;
+static struct {
+    char *dir, *server, *agent, *client;
+    int ca_days, days;
+    char **hosts;
+} options = {.ca_days = 3650, .days = 365};
 
 static char *path_of(const char *stem, const char *extension)
 {
     g_autofree char *name = g_strconcat(stem, extension, NULL);
-    return g_build_filename(option_dir != NULL ? option_dir : "", name, NULL);
+    return g_build_filename(options.dir != NULL ? options.dir : "", name, NULL);
 }
 
 static bool check_days(int days, GError **error)
@@ -39,71 +41,79 @@ static bool write_pair(const struct tls_pair *pair, const char *stem, GError **e
     return true;
 }
 
-int tls_command(int argc, char **argv)
+static int run_tls(const struct invocation *call)
 {
-    struct command_line line = {
-        .usage = "ca|cert [OPTION...]",
-        .summary = "Creates the certificates of a cluster, as files with mode 0600.\n\n"
-                   "  brood tls ca\n"
-                   "  brood tls cert --server 1 --host 10.0.0.1\n"
-                   "  brood tls cert --agent n1",
-        .plain = true};
-    int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    (void)call;
     return command_fail(EXIT_USAGE, "say ca or cert; see brood tls --help");
 }
 
-/* ---------------------------------------------------------------- ca */
-
-static const GOptionEntry ca_options[] = {
-    {"dir", 0, 0, G_OPTION_ARG_FILENAME, &option_dir,
-     "Directory for the files (default: the current one)", "DIR"},
-    {"days", 0, 0, G_OPTION_ARG_INT, &option_ca_days, "Lifetime (default: 3650)", "N"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+const struct command tls_command = {
+    .name = "tls",
+    .summary = "Create the certificates of a cluster",
+    .usage = "ca|cert [OPTION...]",
+    .description = "Creates the certificates of a cluster, as files with mode 0600.\n\n"
+                   "  brood tls ca\n"
+                   "  brood tls cert --server 1 --host 10.0.0.1\n"
+                   "  brood tls cert --agent n1",
+    .api = API_NONE,
+    .run = run_tls,
 };
 
-int tls_ca_command(int argc, char **argv)
+/* ---------------------------------------------------------------- ca */
+
+static const struct cli_option ca_options[] = {
+    {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
+     "Directory for the files (default: the current one)"},
+    {"days", 0, OPTION_NUMBER(&options.ca_days, "N"), "Lifetime (default: 3650)"},
+    {0},
+};
+
+static int run_tls_ca(const struct invocation *call)
 {
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary =
-            "Creates a certificate authority. Every machine and every user needs ca.pem.\n"
-            "Whoever has ca.key controls the cluster: keep it off the cluster's machines.\n\n"
-            "  brood tls ca --dir tls",
-        .options = ca_options,
-        .plain = true};
+    (void)call;
     g_autoptr(GError) error = NULL;
     g_auto(tls_pair) pair = {0};
-    int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (!check_days(option_ca_days, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
+    if (!check_days(options.ca_days, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
     if (g_file_test(certificate, G_FILE_TEST_EXISTS) || g_file_test(key, G_FILE_TEST_EXISTS)) {
         return command_fail(
             EXIT_FAILED, "%s or %s exists, and an authority is never replaced: use another --dir",
             certificate, key);
     }
-    if (option_dir != NULL && g_mkdir_with_parents(option_dir, 0700) != 0)
-        return command_fail(EXIT_FAILED, "make %s: %s", option_dir, g_strerror(errno));
-    if (tls_issue_authority(option_ca_days * DAY_S, &pair, &error) &&
+    if (options.dir != NULL && g_mkdir_with_parents(options.dir, 0700) != 0)
+        return command_fail(EXIT_FAILED, "make %s: %s", options.dir, g_strerror(errno));
+    if (tls_issue_authority(options.ca_days * DAY_S, &pair, &error) &&
         write_pair(&pair, "ca", &error)) {
         return EXIT_DONE;
     }
     return command_fail(EXIT_FAILED, "make the authority: %s", error->message);
 }
 
+const struct command tls_ca_command = {
+    .name = "tls ca",
+    .summary = "Create a certificate authority",
+    .usage = "[OPTION...]",
+    .description =
+        "Creates a certificate authority. Every machine and every user needs ca.pem.\n"
+        "Whoever has ca.key controls the cluster: keep it off the cluster's machines.\n\n"
+        "  brood tls ca --dir tls",
+    .options = {ca_options},
+    .api = API_NONE,
+    .run = run_tls_ca,
+};
+
 /* ---------------------------------------------------------------- cert */
 
-static const GOptionEntry cert_options[] = {
-    {"server", 0, 0, G_OPTION_ARG_FILENAME, &option_server, "For the server with this id", "ID"},
-    {"agent", 0, 0, G_OPTION_ARG_FILENAME, &option_agent, "For the agent of this node", "NAME"},
-    {"client", 0, 0, G_OPTION_ARG_FILENAME, &option_client, "For a person or a program", "NAME"},
-    {"host", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_hosts,
-     "Address or DNS name at which the server is reached, besides localhost (repeatable)", "HOST"},
-    {"dir", 0, 0, G_OPTION_ARG_FILENAME, &option_dir,
-     "Directory of ca.pem, ca.key and the new files (default: the current one)", "DIR"},
-    {"days", 0, 0, G_OPTION_ARG_INT, &option_days, "Lifetime (default: 365)", "N"},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+static const struct cli_option cert_options[] = {
+    {"server", 0, OPTION_TEXT(&options.server, "ID"), "For the server with this id"},
+    {"agent", 0, OPTION_TEXT(&options.agent, "NAME"), "For the agent of this node"},
+    {"client", 0, OPTION_TEXT(&options.client, "NAME"), "For a person or a program"},
+    {"host", 0, OPTION_TEXTS(&options.hosts, "HOST"),
+     "Address or DNS name at which the server is reached, besides localhost (repeatable)"},
+    {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
+     "Directory of ca.pem, ca.key and the new files (default: the current one)"},
+    {"days", 0, OPTION_NUMBER(&options.days, "N"), "Lifetime (default: 365)"},
+    {0},
 };
 
 static const char *const role_names[] = {
@@ -112,7 +122,7 @@ static const char *const role_names[] = {
 static bool take_hosts(GPtrArray *hosts, GError **error)
 {
     static const char *const always[] = {"localhost", "127.0.0.1", "::1", NULL};
-    for (char **host = option_hosts; host != NULL && *host != NULL; host++) {
+    for (char **host = options.hosts; host != NULL && *host != NULL; host++) {
         g_autofree char *lower = g_ascii_strdown(*host, -1);
         bool is_name = lower[0] != '[' && address_is_host(lower, strlen(lower));
         if (!is_name && !g_hostname_is_ip_address(lower))
@@ -133,49 +143,40 @@ static bool take_hosts(GPtrArray *hosts, GError **error)
 /* `subject` borrows from `hosts`. */
 static bool take_subject(struct tls_subject *subject, GPtrArray *hosts, GError **error)
 {
-    if ((option_server != NULL) + (option_agent != NULL) + (option_client != NULL) != 1)
+    if ((options.server != NULL) + (options.agent != NULL) + (options.client != NULL) != 1)
         return error_set(error, ERROR_INVALID,
                          "give one of --server ID, --agent NAME and --client NAME");
-    if (!check_days(option_days, error)) return false;
-    subject->lifetime_s = option_days * DAY_S;
-    if (option_server == NULL) {
-        subject->role = option_agent != NULL ? TLS_AGENT : TLS_CLIENT;
-        subject->name = option_agent != NULL ? option_agent : option_client;
-        if (option_hosts != NULL)
+    if (!check_days(options.days, error)) return false;
+    subject->lifetime_s = options.days * DAY_S;
+    if (options.server == NULL) {
+        subject->role = options.agent != NULL ? TLS_AGENT : TLS_CLIENT;
+        subject->name = options.agent != NULL ? options.agent : options.client;
+        if (options.hosts != NULL)
             return error_set(error, ERROR_INVALID, "--host is only for --server");
         return name_is_valid(subject->name) ||
                error_set(error, ERROR_INVALID,
                          "--%s: a name has a-z, 0-9, '.', '_' and '-', not '%s'",
                          role_names[subject->role], subject->name);
     }
-    if (option_server[0] == '0' ||
-        !g_ascii_string_to_unsigned(option_server, 10, 1, G_MAXINT64, NULL, NULL)) {
+    if (options.server[0] == '0' ||
+        !g_ascii_string_to_unsigned(options.server, 10, 1, G_MAXINT64, NULL, NULL)) {
         return error_set(error, ERROR_INVALID, "--server: the server's --id, such as 1, not '%s'",
-                         option_server);
+                         options.server);
     }
     if (!take_hosts(hosts, error)) return false;
     subject->role = TLS_SERVER;
-    subject->name = option_server;
+    subject->name = options.server;
     subject->hosts = (const char *const *)hosts->pdata;
     return true;
 }
 
-int tls_cert_command(int argc, char **argv)
+static int run_tls_cert(const struct invocation *call)
 {
-    struct command_line line = {
-        .usage = "--server ID | --agent NAME | --client NAME [OPTION...]",
-        .summary = "Creates or renews a certificate and its key, such as server-1.pem and\n"
-                   "server-1.key. Servers and agents read replaced files by themselves.\n\n"
-                   "  brood tls cert --server 1 --host 10.0.0.1 --host brood.example.org\n"
-                   "  brood tls cert --agent n1",
-        .options = cert_options,
-        .plain = true};
+    (void)call;
     g_autoptr(GError) error = NULL;
     g_autoptr(GPtrArray) hosts = g_ptr_array_new();
     g_auto(tls_pair) authority = {0}, pair = {0};
     struct tls_subject subject = {.role = TLS_NOBODY};
-    int exit_code;
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     if (!take_subject(&subject, hosts, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
@@ -188,3 +189,16 @@ int tls_cert_command(int argc, char **argv)
     }
     return command_fail(EXIT_FAILED, "make the certificate: %s", error->message);
 }
+
+const struct command tls_cert_command = {
+    .name = "tls cert",
+    .summary = "Create a server's, an agent's or a client's certificate",
+    .usage = "--server ID | --agent NAME | --client NAME [OPTION...]",
+    .description = "Creates or renews a certificate and its key, such as server-1.pem and\n"
+                   "server-1.key. Servers and agents read replaced files by themselves.\n\n"
+                   "  brood tls cert --server 1 --host 10.0.0.1 --host brood.example.org\n"
+                   "  brood tls cert --agent n1",
+    .options = {cert_options},
+    .api = API_NONE,
+    .run = run_tls_cert,
+};

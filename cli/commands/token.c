@@ -8,29 +8,26 @@
 #include <stdio.h>
 #include <string.h>
 
-static char *option_file, *option_ttl, *option_data_dir;
-static char **option_scopes[BROOD__RULE__RIGHT__ADMIN + 1], **option_users;
-static gboolean option_force;
+static struct {
+    char *file, *data_dir;
+    char **users;
+    bool force;
+    int64_t ttl_ms;                               /* -1: not given */
+    char **scopes[BROOD__RULE__RIGHT__ADMIN + 1]; /* by right */
+} options = {.ttl_ms = -1};
 
-#define FILE_OPTION                                                                                \
-    {"file",                                                                                       \
-     'f',                                                                                          \
-     0,                                                                                            \
-     G_OPTION_ARG_FILENAME,                                                                        \
-     &option_file,                                                                                 \
-     "Write the secret to this new file, with mode 0600, instead of printing it",                  \
-     "FILE"}
-#define RIGHT_OPTION(name, RIGHT, help)                                                            \
-    {name, 0,      0, G_OPTION_ARG_FILENAME_ARRAY, &option_scopes[BROOD__RULE__RIGHT__##RIGHT],    \
-     help, "SCOPE"}
-static const GOptionEntry file_options[] = {FILE_OPTION, G_OPTION_ENTRY_NULL};
+static const struct cli_option file_options[] = {
+    {"file", 'f', OPTION_TEXT(&options.file, "FILE"),
+     "Write the secret to this new file, with mode 0600, instead of printing it"},
+    {0},
+};
 
 /* ------------------------------------------------------------------ showing */
 
 /* "deploy supervisor:shop as www-data, read all" */
-static char *rules_text(const cJSON *token)
+static void cell_rights(struct table *table, const cJSON *token)
 {
-    GString *text = g_string_new(NULL);
+    g_autoptr(GString) text = g_string_new(NULL);
     const cJSON *rule = NULL;
     cJSON_ArrayForEach(rule, json_member(token, "rules"))
     {
@@ -41,37 +38,34 @@ static char *rules_text(const cJSON *token)
     }
     if (json_text(token, "revoked_at") != NULL && json_text(token, "created_at") == NULL)
         g_string_append_printf(text, "revoked at %s", json_text(token, "revoked_at"));
-    return g_string_free(text, FALSE);
+    table_add(table, text->str);
 }
 
-static void print_tokens(const cJSON *items)
+static const struct column token_columns[] = {
+    {"ID", "id", cell_text},
+    {"NAME", "name", cell_text},
+    {"KIND", "kind", cell_text},
+    {"EXPIRES", "expires_at", cell_text},
+    {"MADE BY", "created_by", cell_text},
+    {"RIGHTS", NULL, cell_rights},
+    {0},
+};
+
+static int run_token_list(const struct invocation *call)
 {
-    static const char *const headings[] = {"ID",      "NAME",   "KIND", "EXPIRES",
-                                           "MADE BY", "RIGHTS", NULL};
-    static const char *const fields[] = {"id", "name", "kind", "expires_at", "created_by"};
-    struct table *table = table_new(headings);
-    const cJSON *token = NULL;
-    cJSON_ArrayForEach(token, items)
-    {
-        for (size_t i = 0; i < G_N_ELEMENTS(fields); i++)
-            table_add(table, json_text(token, fields[i]));
-        g_autofree char *rules = rules_text(token);
-        table_add(table, rules);
-    }
-    show_table(table);
+    return show_list(call->api, &(struct listing){.path = "/v1/tokens", .columns = token_columns});
 }
 
-int token_list_command(int argc, char **argv)
-{
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary =
-            "Lists the tokens that yours may manage. Their secrets cannot be shown again.\n\n"
-            "See also 'brood token create', 'join', 'revoke', 'self' and 'bootstrap'."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    return show_list("/v1/tokens", "items", print_tokens);
-}
+const struct command token_list_command = {
+    .name = "token",
+    .alias = "token list",
+    .summary = "List the API tokens",
+    .usage = "[OPTION...]",
+    .description =
+        "Lists the tokens that yours may manage. Their secrets cannot be shown again.\n\n"
+        "See also 'brood token create', 'join', 'revoke', 'self' and 'bootstrap'.",
+    .run = run_token_list,
+};
 
 static void warn_if_open(const cJSON *self)
 {
@@ -79,31 +73,32 @@ static void warn_if_open(const cJSON *self)
         fputs("brood: this server is open: it also serves requests without a token\n", stderr);
 }
 
-int token_self_command(int argc, char **argv)
+static int run_token_self(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "[OPTION...]",
-                                .summary =
-                                    "Shows the token in use, its rights, and when it expires."};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
     reply_autoclear struct reply reply = {0};
-    if (api == NULL) return exit_code;
-    if (!api_get(api, "/v1/tokens/self", &reply)) return reply_fail(&reply);
+    if (!api_get(call->api, "/v1/tokens/self", &reply)) return reply_fail(&reply);
     g_autoptr(cJSON) items = cJSON_CreateArrayReference(reply.json);
     if (global_options.output == OUTPUT_JSON) puts(reply.body);
-    else print_tokens(items);
+    else show_table(columns_table(token_columns, items));
     warn_if_open(reply.json);
     return EXIT_DONE;
 }
+
+const struct command token_self_command = {
+    .name = "token self",
+    .summary = "Show the token in use and its rights",
+    .usage = "[OPTION...]",
+    .description = "Shows the token in use, its rights, and when it expires.",
+    .run = run_token_self,
+};
 
 /* ------------------------------------------------------------------ making */
 
 static char *make_secret(void)
 {
-    if (option_file == NULL || !g_file_test(option_file, G_FILE_TEST_EXISTS))
-        return token_generate(option_file);
-    command_fail(EXIT_FAILED, "%s exists, and may be the only copy of another token", option_file);
+    if (options.file == NULL || !g_file_test(options.file, G_FILE_TEST_EXISTS))
+        return token_generate(options.file);
+    command_fail(EXIT_FAILED, "%s exists, and may be the only copy of another token", options.file);
     return NULL;
 }
 
@@ -111,14 +106,14 @@ static char *make_secret(void)
 static void print_made(cJSON *token, const char *secret)
 {
     if (global_options.output == OUTPUT_JSON) {
-        if (option_file == NULL)
+        if (options.file == NULL)
             cJSON_ReplaceItemInObjectCaseSensitive(token, "secret", cJSON_CreateString(secret));
         g_autofree char *text = cJSON_PrintUnformatted(token);
         puts(text);
         return;
     }
     const char *expires = json_text(token, "expires_at");
-    if (option_file == NULL) puts(secret);
+    if (options.file == NULL) puts(secret);
     fflush(stdout);
     fprintf(stderr, "brood: created token %s (%s), which expires %s\n", json_text(token, "id"),
             json_text(token, "name"), expires != NULL ? expires : "never");
@@ -126,13 +121,12 @@ static void print_made(cJSON *token, const char *secret)
 
 static int make(struct api *api, const char *path, Brood__TokenRequest request)
 {
-    request.has_ttl_ms = option_ttl != NULL;
-    if (!option_duration("ttl", option_ttl, &request.ttl_ms)) return EXIT_USAGE;
+    if (options.ttl_ms >= 0) MESSAGE_SET(&request, ttl_ms, options.ttl_ms);
     g_autofree char *secret = make_secret();
     reply_autoclear struct reply reply = {0};
     if (secret == NULL) return EXIT_FAILED;
     if (!token_submit(api, path, request, secret, &reply)) {
-        if (option_file != NULL) remove(option_file);
+        if (options.file != NULL) remove(options.file);
         return reply_fail(&reply);
     }
     if (reply.json == NULL) return command_fail(EXIT_FAILED, "the server's answer is not JSON");
@@ -150,14 +144,14 @@ static GPtrArray *rules_of_options(bool *takes_users)
 {
     GPtrArray *rules = g_ptr_array_new_with_free_func(g_free);
     for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__ADMIN; right++) {
-        for (char **scope = option_scopes[right]; scope != NULL && *scope != NULL; scope++) {
+        for (char **scope = options.scopes[right]; scope != NULL && *scope != NULL; scope++) {
             Brood__Rule rule = BROOD__RULE__INIT;
             MESSAGE_SET(&rule, right, (Brood__Rule__Right)right);
             rule.scope = *scope;
             if (token_rule_takes_users(&rule)) {
                 *takes_users = true;
-                rule.users = option_users;
-                rule.n_users = option_users != NULL ? g_strv_length(option_users) : 0;
+                rule.users = options.users;
+                rule.n_users = options.users != NULL ? g_strv_length(options.users) : 0;
             }
             g_ptr_array_add(rules, g_memdup2(&rule, sizeof rule));
         }
@@ -165,70 +159,77 @@ static GPtrArray *rules_of_options(bool *takes_users)
     return rules;
 }
 
-int token_create_command(int argc, char **argv)
+static const struct cli_option create_options[] = {
+    {"read", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__READ], "SCOPE"),
+     "May see specs, states, events and output"},
+    {"operate", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__OPERATE], "SCOPE"),
+     "May also start, stop, restart, move, signal and call"},
+    {"deploy", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__DEPLOY], "SCOPE"),
+     "May also write and remove specs, and push files"},
+    {"admin", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__ADMIN], "SCOPE"),
+     "May also manage tokens; with 'all', do anything"},
+    {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
+     "User of the nodes that its specs may run as (repeatable); root allows any"},
+    {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until it expires (default: never)"},
+    {0},
+};
+
+static int run_token_create(const struct invocation *call)
 {
-    static const GOptionEntry options[] = {
-        RIGHT_OPTION("read", READ, "May see specs, states, events and output"),
-        RIGHT_OPTION("operate", OPERATE, "May also start, stop, restart, move, signal and call"),
-        RIGHT_OPTION("deploy", DEPLOY, "May also write and remove specs, and push files"),
-        RIGHT_OPTION("admin", ADMIN, "May also manage tokens; with 'all', do anything"),
-        {"user", 'u', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_users,
-         "User of the nodes that its specs may run as (repeatable); root allows any", "USER"},
-        {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &option_ttl, "Time until it expires (default: never)",
-         "DURATION"},
-        FILE_OPTION,
-        G_OPTION_ENTRY_NULL};
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NAME OPTION...",
-        .summary = "Creates a token and prints its secret, once. SCOPE is all, supervisor:NAME,\n"
-                   "group:NAME or prefix:TEXT. Each right can be given for several scopes.\n\n"
-                   "  brood token create ci --deploy supervisor:shop --user www-data --ttl 90d\n"
-                   "  brood token create oncall --read all --operate prefix:web-",
-        .options = options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     bool takes_users = false;
     g_autoptr(GPtrArray) rules = rules_of_options(&takes_users);
     if (rules->len == 0)
         return command_fail(EXIT_USAGE, "give it a right: --read, --operate, --deploy or --admin");
-    if (takes_users != (option_users != NULL)) {
+    if (takes_users != (options.users != NULL)) {
         return command_fail(
             EXIT_USAGE,
             takes_users ? "who may deploy may run programs on the nodes: say with --user as whom"
                         : "--user limits only --deploy, and --admin for less than all");
     }
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
-    request.name = line.arguments[0];
+    request.name = call->arguments[0];
     request.rules = (Brood__Rule **)rules->pdata;
     request.n_rules = rules->len;
-    api_autoclose struct api *api = api_open(&exit_code);
-    return api != NULL ? make(api, "/v1/tokens", request) : exit_code;
+    return make(call->api, "/v1/tokens", request);
 }
 
-int token_join_command(int argc, char **argv)
+const struct command token_create_command = {
+    .name = "token create",
+    .summary = "Create a token for a person or a pipeline",
+    .usage = "NAME OPTION...",
+    .description = "Creates a token and prints its secret, once. SCOPE is all, supervisor:NAME,\n"
+                   "group:NAME or prefix:TEXT. Each right can be given for several scopes.\n\n"
+                   "  brood token create ci --deploy supervisor:shop --user www-data --ttl 90d\n"
+                   "  brood token create oncall --read all --operate prefix:web-",
+    .arguments = {1, 1},
+    .options = {create_options, file_options},
+    .run = run_token_create,
+};
+
+static const struct cli_option join_options[] = {
+    {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
+     "Time within which it must be used (default: 1h, at most 24h)"},
+    {0},
+};
+
+static int run_token_join(const struct invocation *call)
 {
-    static const GOptionEntry options[] = {
-        {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &option_ttl,
-         "Time within which it must be used (default: 1h, at most 24h)", "DURATION"},
-        FILE_OPTION,
-        G_OPTION_ENTRY_NULL};
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NODE [OPTION...]",
-        .summary = "Creates a token with which an agent can join once, under this node name only.\n"
-                   "Give it to 'brood agent' by --join-token-file or in BROOD_JOIN_TOKEN.",
-        .options = options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
-    request.name = line.arguments[0];
+    request.name = call->arguments[0];
     MESSAGE_SET(&request, kind, BROOD__TOKEN__KIND__JOIN);
-    api_autoclose struct api *api = api_open(&exit_code);
-    return api != NULL ? make(api, "/v1/tokens", request) : exit_code;
+    return make(call->api, "/v1/tokens", request);
 }
+
+const struct command token_join_command = {
+    .name = "token join",
+    .summary = "Create a token with which one node joins",
+    .usage = "NODE [OPTION...]",
+    .description = "Creates a token with which an agent can join once, under this node name only.\n"
+                   "Give it to 'brood agent' by --join-token-file or in BROOD_JOIN_TOKEN.",
+    .arguments = {1, 1},
+    .options = {join_options, file_options},
+    .run = run_token_join,
+};
 
 static int make_admin(const char *token, const char *path)
 {
@@ -238,52 +239,55 @@ static int make_admin(const char *token, const char *path)
                        : exit_code;
 }
 
-int token_bootstrap_command(int argc, char **argv)
+static int run_token_bootstrap(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary = "Creates the cluster's first admin token. It works once: on the machine of the\n"
-                   "server that it asks, or with a client certificate (--cert, --key).",
-        .options = file_options};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    (void)call;
     return make_admin(NULL, "/v1/tokens/bootstrap");
 }
 
-int token_generate_command(int argc, char **argv)
+const struct command token_bootstrap_command = {
+    .name = "token bootstrap",
+    .summary = "Create a cluster's first admin token",
+    .usage = "[OPTION...]",
+    .description = "Creates the cluster's first admin token. It works once: on the machine of the\n"
+                   "server that it asks, or with a client certificate (--cert, --key).",
+    .options = {file_options},
+    .api = API_ON_DEMAND,
+    .run = run_token_bootstrap,
+};
+
+static int run_token_generate(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "[OPTION...]",
-        .summary =
-            "Makes a random secret, without asking a server. A new cluster whose servers get\n"
-            "it by --admin-token-file takes it as its first admin token.",
-        .options = file_options,
-        .plain = true};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
+    (void)call;
     g_autofree char *secret = make_secret();
-    if (secret != NULL && option_file == NULL) puts(secret);
+    if (secret != NULL && options.file == NULL) puts(secret);
     return secret != NULL ? EXIT_DONE : EXIT_FAILED;
 }
 
-int server_recover_token_command(int argc, char **argv)
+const struct command token_generate_command = {
+    .name = "token generate",
+    .summary = "Make a secret for --admin-token-file",
+    .usage = "[OPTION...]",
+    .description =
+        "Makes a random secret, without asking a server. A new cluster whose servers get\n"
+        "it by --admin-token-file takes it as its first admin token.",
+    .options = {file_options},
+    .api = API_NONE,
+    .run = run_token_generate,
+};
+
+static const struct cli_option recover_options[] = {
+    {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
+     "Data directory of a server that runs on this machine"},
+    {0},
+};
+
+static int run_server_recover_token(const struct invocation *call)
 {
-    static const GOptionEntry options[] = {
-        {"data-dir", 0, 0, G_OPTION_ARG_FILENAME, &option_data_dir,
-         "Data directory of a server that runs on this machine", "DIR"},
-        FILE_OPTION,
-        G_OPTION_ENTRY_NULL};
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "--data-dir DIR [OPTION...]",
-        .summary =
-            "Creates an admin token when all are lost. Run it as root on the machine of any\n"
-            "running server. Nothing is restarted, and other tokens stay valid.",
-        .options = options};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    if (option_data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
+    (void)call;
+    if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
     g_autoptr(GError) error = NULL;
-    g_auto(GStrv) local = local_token_read(option_data_dir, &error);
+    g_auto(GStrv) local = local_token_read(options.data_dir, &error);
     if (local == NULL)
         return command_fail(EXIT_DENIED, "%s; this needs root, and a server that requires tokens",
                             error->message);
@@ -291,6 +295,18 @@ int server_recover_token_command(int argc, char **argv)
     if (global_options.cacert == NULL) global_options.cacert = g_strdup(local[LOCAL_TOKEN_CA]);
     return make_admin(local[LOCAL_TOKEN_SECRET], "/v1/tokens/recover");
 }
+
+const struct command server_recover_token_command = {
+    .name = "server recover-token",
+    .summary = "Create an admin token when all are lost",
+    .usage = "--data-dir DIR [OPTION...]",
+    .description =
+        "Creates an admin token when all are lost. Run it as root on the machine of any\n"
+        "running server. Nothing is restarted, and other tokens stay valid.",
+    .options = {recover_options, file_options},
+    .api = API_ON_DEMAND,
+    .run = run_server_recover_token,
+};
 
 /* ------------------------------------------------------------------ revoking */
 
@@ -320,57 +336,61 @@ static const char *find_id(const cJSON *items, const char *word, unsigned *count
     return id;
 }
 
-int token_revoke_command(int argc, char **argv)
+static int run_token_revoke(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    struct command_line line = {.usage = "ID|NAME",
-                                .summary = "Revokes a token. Its waiting queries and its streams "
-                                           "end. The tokens that it\nhas created stay.",
-                                .arguments_min = 1,
-                                .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
     reply_autoclear struct reply list = {0};
     reply_autoclear struct reply reply = {0};
-    if (api == NULL) return exit_code;
-    if (!pages_get_under(api, "/v1/tokens", "items", &list)) return reply_fail(&list);
+    if (!pages_get_under(call->api, "/v1/tokens", "items", &list)) return reply_fail(&list);
     unsigned count = 0;
-    const char *id = find_id(pages_items(&list), line.arguments[0], &count);
+    const char *id = find_id(pages_items(&list), call->arguments[0], &count);
     if (id == NULL)
         return command_fail(EXIT_NOT_FOUND, "no token has this id or name; see 'brood token'");
     if (count > 1)
         return command_fail(EXIT_CONFLICT, "%u tokens are named '%s': give the id", count,
-                            line.arguments[0]);
+                            call->arguments[0]);
     g_autofree char *path = api_path("/v1/tokens/", id, "");
     /* 404: a try whose answer was lost has revoked it. */
-    bool gone = api_ask(api, &(struct question){.method = "DELETE", .path = path}, &reply) ||
+    bool gone = api_ask(call->api, &(struct question){.method = "DELETE", .path = path}, &reply) ||
                 reply.status == 404;
     return gone ? print_revoked(id) : reply_fail(&reply);
 }
 
-int node_revoke_command(int argc, char **argv)
+const struct command token_revoke_command = {
+    .name = "token revoke",
+    .summary = "Revoke a token",
+    .usage = "ID|NAME",
+    .description = "Revokes a token. Its waiting queries and its streams "
+                   "end. The tokens that it\nhas created stay.",
+    .arguments = {1, 1},
+    .run = run_token_revoke,
+};
+
+static const struct cli_option node_revoke_options[] = {
+    {"force", 0, OPTION_FLAG(&options.force),
+     "Revoke the certificates of a name that no node has at present"},
+    {0},
+};
+
+static int run_nodes_revoke(const struct invocation *call)
 {
-    static const GOptionEntry options[] = {
-        {"force", 0, 0, G_OPTION_ARG_NONE, &option_force,
-         "Revoke the certificates of a name that no node has at present", NULL},
-        G_OPTION_ENTRY_NULL};
-    int exit_code = EXIT_DONE;
-    struct command_line line = {
-        .usage = "NODE [OPTION...]",
-        .summary =
-            "Revokes a node's token, its unused join tokens, and its certificates so far. Its\n"
-            "lease runs out, and its children start elsewhere. It can return with a new "
-            "join\ntoken.",
-        .options = options,
-        .arguments_min = 1,
-        .arguments_max = 1};
-    if (!command_line_parse(&line, argc, argv, &exit_code)) return exit_code;
-    api_autoclose struct api *api = api_open(&exit_code);
     reply_autoclear struct reply reply = {0};
-    if (api == NULL) return exit_code;
     g_autofree char *path =
-        api_path("/v1/nodes/", line.arguments[0], option_force ? "/revoke?force" : "/revoke");
-    return api_ask(api, &(struct question){.method = "POST", .path = path}, &reply)
-               ? print_revoked(line.arguments[0])
+        api_path("/v1/nodes/", call->arguments[0], options.force ? "/revoke?force" : "/revoke");
+    return api_ask(call->api, &(struct question){.method = "POST", .path = path}, &reply)
+               ? print_revoked(call->arguments[0])
                : reply_fail(&reply);
 }
+
+const struct command nodes_revoke_command = {
+    .name = "nodes revoke",
+    .alias = "node revoke",
+    .summary = "Revoke a node's token and certificates",
+    .usage = "NODE [OPTION...]",
+    .description =
+        "Revokes a node's token, its unused join tokens, and its certificates so far. Its\n"
+        "lease runs out, and its children start elsewhere. It can return with a new "
+        "join\ntoken.",
+    .arguments = {1, 1},
+    .options = {node_revoke_options},
+    .run = run_nodes_revoke,
+};

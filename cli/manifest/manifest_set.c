@@ -2,55 +2,57 @@
 #include "cli/command.h"
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/manifest_vars.h"
-#include "cli/options/spec_options.h"
+#include "cli/options/field_options.h"
 #include "cli/secret_input.h"
 #include "model/manifest/manifest.h"
 #include <string.h>
 
-static char **option_files, **option_vars, **option_meta;
-static char *option_owner, *option_message, *option_git_sha, *option_by;
-static char *option_rolling, *option_stable, *option_deadline, *option_max_failures;
-static char *option_on_failure;
-static gboolean option_prune, option_adopt, option_allow_empty, option_rollback;
+static struct {
+    char **files, **vars;
+    bool rollback;
+    int64_t stable_ms;             /* -1: not given */
+    cJSON *of_manifest, *of_child; /* fields to set in each; may be NULL */
+} options = {.stable_ms = -1};
 
-const GOptionEntry manifest_set_options[] = {
-    {"file", 'f', 0, G_OPTION_ARG_FILENAME_ARRAY, &option_files,
-     "JSON or YAML manifest, directory of manifests, or - for standard input", "FILE|DIR"},
-    {"var", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_vars,
-     "Value of a variable that is declared under 'vars' (repeatable)", "NAME=VALUE"},
-    {"meta", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &option_meta,
-     "Metadata entry for every child (repeatable)", "KEY=VALUE"},
-    {"owner", 0, 0, G_OPTION_ARG_FILENAME, &option_owner,
-     "Mark the children as belonging to these files, such as git:shop", "OWNER"},
-    {"prune", 0, 0, G_OPTION_ARG_NONE, &option_prune,
-     "Remove the owner's, or else the supervisor's, children that are not listed", NULL},
-    {"allow-empty", 0, 0, G_OPTION_ARG_NONE, &option_allow_empty,
-     "Prune even if a manifest lists no children", NULL},
-    {"adopt", 0, 0, G_OPTION_ARG_NONE, &option_adopt,
-     "Take over children that belong to another supervisor or owner", NULL},
-    {"message", 'm', 0, G_OPTION_ARG_FILENAME, &option_message, "What is deployed, for the history",
-     "TEXT"},
-    {"git-sha", 0, 0, G_OPTION_ARG_FILENAME, &option_git_sha, "Its commit", "SHA"},
-    {"by", 0, 0, G_OPTION_ARG_FILENAME, &option_by, "Who deploys (default: your login name)",
-     "NAME"},
-    {"rolling", 0, 0, G_OPTION_ARG_FILENAME, &option_rolling,
-     "Replace N children at a time (update.max_parallel)", "N"},
-    {"stable", 0, 0, G_OPTION_ARG_FILENAME, &option_stable,
-     "How long a new process must stay ready (update.stable_ms)", "DURATION"},
-    {"deadline", 0, 0, G_OPTION_ARG_FILENAME, &option_deadline,
-     "Fail after this long without progress (update.deadline_ms)", "DURATION"},
-    {"max-failures", 0, 0, G_OPTION_ARG_FILENAME, &option_max_failures,
-     "Fail when a new child has failed N times (update.max_failures)", "N"},
-    {"on-failure", 0, 0, G_OPTION_ARG_FILENAME, &option_on_failure,
-     "Then: rollback, pause or continue (update.on_failure)", "ACTION"},
-    {"rollback", 0, 0, G_OPTION_ARG_NONE, &option_rollback, "The same as --on-failure rollback",
-     NULL},
-    {NULL, 0, 0, 0, NULL, NULL, NULL},
+const struct cli_option manifest_set_options[] = {
+    {"file", 'f', OPTION_TEXTS(&options.files, "FILE|DIR"),
+     "JSON or YAML manifest, directory of manifests, or - for standard input"},
+    {"var", 0, OPTION_TEXTS(&options.vars, "NAME=VALUE"),
+     "Value of a variable that is declared under 'vars' (repeatable)"},
+    {"meta", 0, OPTION_FIELD(&options.of_child, field_pairs, "meta", "KEY=VALUE"),
+     "Metadata entry for every child (repeatable)"},
+    {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
+     "Mark the children as belonging to these files, such as git:shop"},
+    {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
+     "Remove the owner's, or else the supervisor's, children that are not listed"},
+    {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
+     "Prune even if a manifest lists no children"},
+    {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),
+     "Take over children that belong to another supervisor or owner"},
+    {"message", 'm', OPTION_FIELD(&options.of_manifest, field_text, "message", "TEXT"),
+     "What is deployed, for the history"},
+    {"git-sha", 0, OPTION_FIELD(&options.of_manifest, field_text, "git_sha", "SHA"), "Its commit"},
+    {"by", 0, OPTION_FIELD(&options.of_manifest, field_text, "by", "NAME"),
+     "Who deploys (default: your login name)"},
+    {"rolling", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.max_parallel", "N"),
+     "Replace N children at a time (update.max_parallel)"},
+    {"stable", 0, OPTION_DURATION(&options.stable_ms),
+     "How long a new process must stay ready (update.stable_ms)"},
+    {"deadline", 0,
+     OPTION_FIELD(&options.of_manifest, field_duration, "update.deadline_ms", "DURATION"),
+     "Fail after this long without progress (update.deadline_ms)"},
+    {"max-failures", 0,
+     OPTION_FIELD(&options.of_manifest, field_number, "update.max_failures", "N"),
+     "Fail when a new child has failed N times (update.max_failures)"},
+    {"on-failure", 0, OPTION_FIELD(&options.of_manifest, field_text, "update.on_failure", "ACTION"),
+     "Then: rollback, pause or continue (update.on_failure)"},
+    {"rollback", 0, OPTION_FLAG(&options.rollback), "The same as --on-failure rollback"},
+    {0},
 };
 
 bool manifest_set_is_given(void)
 {
-    return option_files != NULL;
+    return options.files != NULL;
 }
 
 void manifest_set_clear(struct manifest_set *set)
@@ -101,7 +103,7 @@ static int fill_in(const struct manifest_set *set)
         if (!manifest_vars_declare(vars, manifest, &fault))
             return refuse_here(set, manifest, &fault);
     }
-    if (!manifest_vars_set(vars, option_vars, &fault))
+    if (!manifest_vars_set(vars, options.vars, &fault))
         return command_fail(EXIT_USAGE, "%s", fault.detail);
     cJSON_ArrayForEach(manifest, set->manifests)
     {
@@ -135,12 +137,8 @@ static void overlay(cJSON *to, const cJSON *from)
     cJSON_ArrayForEach(item, from)
     {
         cJSON *there = json_member(to, item->string);
-        if (cJSON_IsObject(there) && cJSON_IsObject(item)) {
-            overlay(there, item);
-        } else if (!cJSON_IsObject(item) || item->child != NULL) {
-            cJSON_DeleteItemFromObjectCaseSensitive(to, item->string);
-            cJSON_AddItemToObject(to, item->string, cJSON_Duplicate(item, true));
-        }
+        if (cJSON_IsObject(there) && cJSON_IsObject(item)) overlay(there, item);
+        else json_put(to, item->string, cJSON_Duplicate(item, true));
     }
 }
 
@@ -149,46 +147,22 @@ static void add_text(cJSON *object, const char *key, const char *text)
     if (text != NULL) cJSON_AddStringToObject(object, key, text);
 }
 
-static bool read_update_options(cJSON *update)
-{
-    uint64_t rolling = 0, failures = 0;
-    int64_t deadline_ms = 0;
-    if (!option_number("rolling", option_rolling, &rolling) ||
-        !option_number("max-failures", option_max_failures, &failures) ||
-        !option_duration("deadline", option_deadline, &deadline_ms))
-        return false;
-    if (option_rolling != NULL) cJSON_AddNumberToObject(update, "max_parallel", (double)rolling);
-    if (option_max_failures != NULL)
-        cJSON_AddNumberToObject(update, "max_failures", (double)failures);
-    if (option_deadline != NULL)
-        cJSON_AddNumberToObject(update, "deadline_ms", (double)deadline_ms);
-    add_text(update, "on_failure", option_rollback ? "rollback" : option_on_failure);
-    return true;
-}
-
 static int add_options(struct manifest_set *set)
 {
-    g_autoptr(cJSON) settings = cJSON_CreateObject(), of_child = cJSON_CreateObject();
-    cJSON *meta = cJSON_AddObjectToObject(of_child, "meta"), *manifest = NULL, *child = NULL;
-    if (option_rollback && option_on_failure != NULL)
-        return command_fail(EXIT_USAGE, "give --rollback or --on-failure");
-    if (!read_update_options(cJSON_AddObjectToObject(settings, "update")) ||
-        !option_duration("stable", option_stable, &set->stable_ms))
-        return EXIT_USAGE;
-    for (char **pair = option_meta; pair != NULL && *pair != NULL; pair++)
-        if (!spec_add_pair(meta, *pair)) return command_fail(EXIT_USAGE, "--meta takes KEY=VALUE");
-    if (option_prune) cJSON_AddTrueToObject(settings, "prune");
-    if (option_adopt) cJSON_AddTrueToObject(settings, "adopt");
-    if (option_allow_empty) cJSON_AddTrueToObject(settings, "allow_empty");
-    add_text(settings, "owner", option_owner);
-    add_text(settings, "message", option_message);
-    add_text(settings, "git_sha", option_git_sha);
-    add_text(settings, "by", option_by);
+    g_autoptr(cJSON) settings = cJSON_CreateObject();
+    overlay(settings, options.of_manifest);
+    if (options.rollback) {
+        if (json_member_at(settings, "update.on_failure") != NULL)
+            return command_fail(EXIT_USAGE, "give --rollback or --on-failure");
+        json_put_at(settings, "update.on_failure", cJSON_CreateString("rollback"));
+    }
+    cJSON *manifest = NULL, *child = NULL;
     cJSON_ArrayForEach(manifest, set->manifests)
     {
         overlay(manifest, settings);
         if (json_member(manifest, "by") == NULL) add_text(manifest, "by", g_get_user_name());
-        cJSON_ArrayForEach(child, json_member(manifest, "children")) overlay(child, of_child);
+        cJSON_ArrayForEach(child, json_member(manifest, "children"))
+            overlay(child, options.of_child);
     }
     return EXIT_DONE;
 }
@@ -240,13 +214,12 @@ static void keep_supervisors(cJSON *manifests, GHashTable *supervisors)
 int manifest_set_read(struct manifest_set *set, bool offline)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
-                                 .files = g_hash_table_new_full(NULL, NULL, NULL, g_free),
-                                 .stable_ms = -1};
+                                 .files = g_hash_table_new_full(NULL, NULL, NULL, g_free)};
     g_autoptr(GHashTable) supervisors =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GError) error = NULL;
-    if (option_files == NULL) return command_fail(EXIT_USAGE, "no manifest given: -f FILE|DIR");
-    for (char **file = option_files; *file != NULL; file++)
+    if (options.files == NULL) return command_fail(EXIT_USAGE, "no manifest given: -f FILE|DIR");
+    for (char **file = options.files; *file != NULL; file++)
         if (!manifests_read(set->manifests, set->files, *file, &error))
             return command_fail(EXIT_USAGE, "%s", error->message);
     int exit_code = fill_in(set);
@@ -298,12 +271,12 @@ static void add_answer(cJSON *report, cJSON *answer, const cJSON *manifest, GHas
     cJSON_AddItemToArray(json_member(report, "manifests"), answer);
 }
 
-static char *apply_path(const struct manifest_set *set, bool dry_run, const char *plan_id)
+static char *apply_path(bool dry_run, const char *plan_id)
 {
     GString *path = g_string_new(NULL);
     g_string_printf(path, "/v1/apply?dry_run=%s", dry_run ? "true" : "false");
-    if (set->stable_ms >= 0)
-        g_string_append_printf(path, "&stable_ms=%" G_GINT64_FORMAT, set->stable_ms);
+    if (options.stable_ms >= 0)
+        g_string_append_printf(path, "&stable_ms=%" G_GINT64_FORMAT, options.stable_ms);
     if (plan_id != NULL)
         g_string_append_uri_escaped(g_string_append(path, "&if_plan="), plan_id, NULL, FALSE);
     return g_string_free(path, FALSE);
@@ -337,8 +310,7 @@ int manifest_set_post(const struct manifest_set *set, struct api *api, enum mani
     const cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, set->manifests)
     {
-        g_autofree char *path =
-            apply_path(set, how != POST_APPLY, ids == NULL ? NULL : ids[position++]);
+        g_autofree char *path = apply_path(how != POST_APPLY, ids == NULL ? NULL : ids[position++]);
         g_autofree char *body = cJSON_PrintUnformatted(manifest);
         struct question question = {
             .method = "POST", .path = path, .body = body, .awaits_room = how != POST_PLAN};

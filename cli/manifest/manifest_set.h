@@ -4,15 +4,15 @@
 #define BROOD_CLI_MANIFEST_MANIFEST_SET_H
 
 #include "cli/api.h"
+#include "cli/options/options.h"
 
-extern const GOptionEntry manifest_set_options[];
+extern const struct cli_option manifest_set_options[];
 /* Was -f given? */
 bool manifest_set_is_given(void);
 
 struct manifest_set {
     cJSON *manifests;  /* as POST /v1/apply takes them */
     GHashTable *files; /* see manifests_read */
-    int64_t stable_ms; /* -1: as they say */
 };
 void manifest_set_clear(struct manifest_set *set);
 #define manifest_set_autoclear __attribute__((cleanup(manifest_set_clear)))

@@ -2,21 +2,18 @@
 #include "base/error.h"
 #include <string.h>
 
-char *config_file;
-bool option_insecure;
-
-bool option_switch_parse(const char *name, const char *value, bool *on, GError **error)
+/* config_file_expand has read the file before the options are parsed. */
+static bool parse_nothing(const struct cli_option *option, const char *text, GError **error)
 {
-    *on = value == NULL || strcmp(value, "true") == 0;
-    if (*on || strcmp(value, "false") == 0) return true;
-    return error_set(error, ERROR_INVALID, "%s is true or false, not '%s'", name, value);
+    (void)option, (void)text, (void)error;
+    return true;
 }
 
-gboolean option_insecure_parse(const char *name, const char *value, void *data, GError **error)
-{
-    (void)data;
-    return option_switch_parse(name, value, &option_insecure, error);
-}
+const struct cli_option config_file_options[] = {
+    {"config", 0, OPTION(parse_nothing, NULL, "FILE"),
+     "Read options from 'name = value' lines; flags override them"},
+    {0},
+};
 
 char **config_file_merge(const char *file_text, int argc, char *const *argv, GError **error)
 {
@@ -57,21 +54,14 @@ static const char *find_path(int argc, char *const *argv)
     return NULL;
 }
 
-bool config_file_insert(int *argc, char ***argv, GError **error)
+char **config_file_expand(char *const *argv, GError **error)
 {
-    /* The parser removes words from its vector, so it gets a copy. volatile keeps the compiler from
-     * dropping these pointers, whose memory would then be reported as leaked. */
-    static char **volatile merged, **volatile parsed;
-    const char *path = find_path(*argc, *argv);
+    int argc = (int)g_strv_length((char **)argv);
+    const char *path = find_path(argc, argv);
     g_autofree char *text = NULL;
-    if (path == NULL) return true;
-    if (!g_file_get_contents(path, &text, NULL, error)) return false;
-    merged = config_file_merge(text, *argc, *argv, error);
-    if (merged == NULL) {
-        g_prefix_error(error, "read '%s': ", path);
-        return false;
-    }
-    *argc = (int)g_strv_length(merged);
-    *argv = parsed = g_memdup2(merged, ((size_t)*argc + 1) * sizeof *merged);
-    return true;
+    if (path == NULL) return g_strdupv((char **)argv);
+    if (!g_file_get_contents(path, &text, NULL, error)) return NULL;
+    char **merged = config_file_merge(text, argc, argv, error);
+    if (merged == NULL) g_prefix_error(error, "read '%s': ", path);
+    return merged;
 }

@@ -1,9 +1,7 @@
 #include "cli/output/show.h"
 #include "base/clock.h"
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/human.h"
-#include "cli/output/table.h"
 #include "cli/pages.h"
 #include <glib.h>
 #include <stdarg.h>
@@ -51,13 +49,14 @@ static int compare_items(const void *a, const void *b)
     return g_strcmp0(name_of(left), name_of(right));
 }
 
-GPtrArray *problems_first(const cJSON *items)
+void sort_problems_first(cJSON *items)
 {
-    GPtrArray *sorted = g_ptr_array_new();
-    cJSON *item = NULL;
-    cJSON_ArrayForEach(item, items) g_ptr_array_add(sorted, item);
+    g_autoptr(GPtrArray) sorted = g_ptr_array_new();
+    for (cJSON *item; (item = cJSON_DetachItemFromArray(items, 0)) != NULL;)
+        g_ptr_array_add(sorted, item);
     g_ptr_array_sort(sorted, compare_items);
-    return sorted;
+    for (guint i = 0; i < sorted->len; i++)
+        cJSON_AddItemToArray(items, g_ptr_array_index(sorted, i));
 }
 
 void show_table(struct table *table)
@@ -73,28 +72,20 @@ void show_json(const cJSON *json)
     puts(text);
 }
 
-void show_add_origin(struct table *table, const cJSON *deployment)
+int show_list(struct api *api, const struct listing *listing)
 {
-    /* `by` is only what the client claims, so the token is shown beside it. */
-    const char *by = json_text(deployment, "by"), *caller = json_text(deployment, "caller");
-    const char *message = json_text_or_empty(deployment, "message");
-    if (by != NULL && caller != NULL) table_add_format(table, "%s (%s)", by, caller);
-    else table_add(table, by != NULL ? by : caller);
-    table_add_format(table, "%.8s", json_text_or_empty(deployment, "git_sha"));
-    table_add_format(table, "%.*s", (int)strcspn(message, "\n"), message);
-}
-
-int show_list(const char *path, const char *key, void (*print)(const cJSON *items))
-{
-    int exit_code = EXIT_DONE;
-    api_autoclose struct api *api = api_open(&exit_code);
-    if (api == NULL) return exit_code;
+    const char *key = listing->key != NULL ? listing->key : "items";
     reply_autoclear struct reply reply = {0};
-    if (!pages_get_under(api, path, key, &reply)) return reply_fail(&reply);
-    const cJSON *items = json_member(reply.json, key), *item = NULL;
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
-    else if (global_options.output != OUTPUT_NAME) print(items);
-    else cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item));
+    if (!pages_get_under(api, listing->path, key, &reply)) return reply_fail(&reply);
+    cJSON *items = json_member(reply.json, key), *item = NULL;
+    if (global_options.output == OUTPUT_JSON) {
+        puts(reply.body);
+    } else if (global_options.output == OUTPUT_NAME) {
+        cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item));
+    } else {
+        if (listing->problems_first) sort_problems_first(items);
+        show_table(columns_table(listing->columns, items));
+    }
     return EXIT_DONE;
 }
 

@@ -2,8 +2,8 @@
 #ifndef BROOD_CLI_OUTPUT_SHOW_H
 #define BROOD_CLI_OUTPUT_SHOW_H
 
-#include "cli/output/table.h"
-#include <cjson/cJSON.h>
+#include "cli/api.h"
+#include "cli/output/columns.h"
 #include <glib.h>
 #include <stdint.h>
 
@@ -11,13 +11,19 @@
 void show_table(struct table *table);
 /* Prints it on one line. */
 void show_json(const cJSON *json);
-/* Adds three cells: who has made a deployment (which may be NULL), its commit and its message. */
-void show_add_origin(struct table *table, const cJSON *deployment);
-/* A whole command: gets all pages of the list under `key` at `path`, and prints it as -o says, a
- * table by `print`. Returns the exit code. */
-int show_list(const char *path, const char *key, void (*print)(const cJSON *items));
-/* Pure. The children or nodes of a list, borrowed: problems first, then by name. */
-GPtrArray *problems_first(const cJSON *items);
+
+/* A list of the API. */
+struct listing {
+    const char *path;
+    const struct column *columns;
+    const char *key;     /* of the array in a page; NULL: "items" */
+    bool problems_first; /* the order of the table; see sort_problems_first */
+};
+/* Gets all pages of the list, and prints it as -o says. Returns the exit code. */
+int show_list(struct api *api, const struct listing *listing);
+
+/* Pure. Sorts an array of children or nodes: problems first, then by name. */
+void sort_problems_first(cJSON *items);
 /* Pure. The name of any object of the API; a child has it in its spec, a deployment an id. */
 const char *name_of(const cJSON *object);
 

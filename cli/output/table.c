@@ -11,7 +11,7 @@ struct cell {
 };
 
 struct table {
-    const char *const *headings;
+    char **headings;
     unsigned columns;
     GArray *cells;
 };
@@ -25,9 +25,8 @@ struct table *table_new(const char *const *headings)
 {
     g_assert(headings[0] != NULL);
     struct table *table = g_new0(struct table, 1);
-    table->headings = headings;
-    while (headings[table->columns] != NULL)
-        table->columns++;
+    table->headings = g_strdupv((char **)headings);
+    table->columns = g_strv_length(table->headings);
     table->cells = g_array_new(FALSE, FALSE, sizeof(struct cell));
     g_array_set_clear_func(table->cells, cell_clear);
     return table;
@@ -37,6 +36,7 @@ void table_free(struct table *table)
 {
     if (table == NULL) return;
     g_array_unref(table->cells);
+    g_strfreev(table->headings);
     g_free(table);
 }
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 struct table;
-/* `headings` ends with NULL; the texts are borrowed. */
+/* `headings` ends with NULL, and is copied. */
 struct table *table_new(const char *const *headings);
 void table_free(struct table *table);
 /* Adds a cell to the present row; the next row begins when it is full. NULL and "" show as "-".

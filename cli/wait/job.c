@@ -1,4 +1,5 @@
 #include "cli/wait/job.h"
+#include "base/error.h"
 #include "cli/command.h"
 #include "cli/wait/log_follower.h"
 #include "cli/wait/wait.h"
@@ -10,6 +11,16 @@
 #define TAIL_ALL 1000000      /* the most that a server takes */
 #define RESUME_LIMIT_MS 30000 /* without any server: the job goes on meanwhile */
 #define RESUME_PAUSE_MS 300
+
+bool job_parse_wait(const struct cli_option *option, const char *text, GError **error)
+{
+    enum wait_option *wait = option->value.target;
+    if (text == NULL) *wait = *wait == UNTIL_NOT_GIVEN ? UNTIL_DEFAULT : *wait;
+    else if (strcmp(text, "running") == 0) *wait = UNTIL_RUNNING;
+    else if (strcmp(text, "completed") == 0) *wait = UNTIL_COMPLETED;
+    else return error_set(error, ERROR_INVALID, "--wait= takes 'running' or 'completed'");
+    return true;
+}
 
 static bool is_over(const cJSON *child)
 {

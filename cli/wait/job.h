@@ -3,6 +3,15 @@
 #define BROOD_CLI_WAIT_JOB_H
 
 #include "cli/api.h"
+#include "cli/options/options.h"
+
+/* The option --wait[=running|completed] of the commands that can start jobs. */
+enum wait_option { UNTIL_NOT_GIVEN, UNTIL_DEFAULT, UNTIL_RUNNING, UNTIL_COMPLETED };
+option_parser job_parse_wait;
+#define OPTION_WAIT(pointer)                                                                       \
+    {.parse = job_parse_wait,                                                                      \
+     .target = OPTION_TARGET(enum wait_option, pointer),                                           \
+     .syntax = OPTION_ATTACHED}
 
 struct job {
     const char *name;

@@ -284,10 +284,7 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
                         reply.error, id);
 }
 
-bool rollout_deadline(const char *timeout, int64_t *deadline_ms)
+int64_t rollout_deadline(int64_t timeout_ms)
 {
-    int64_t timeout_ms = 0;
-    if (!option_duration("timeout", timeout, &timeout_ms)) return false;
-    *deadline_ms = timeout == NULL ? INT64_MAX : monotonic_ms() + timeout_ms;
-    return true;
+    return timeout_ms < 0 ? INT64_MAX : monotonic_ms() + timeout_ms;
 }

@@ -28,7 +28,7 @@ void rollout_catch_interrupts(const char *ids);
 int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,
                   cJSON **deployment);
 
-/* Reads --timeout as a deadline for rollout_await; on failure says what is wrong. */
-bool rollout_deadline(const char *timeout, int64_t *deadline_ms);
+/* The deadline for rollout_await after `timeout_ms` from now; -1 is no timeout. */
+int64_t rollout_deadline(int64_t timeout_ms);
 
 #endif

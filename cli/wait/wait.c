@@ -6,6 +6,7 @@
 #include <string.h>
 
 #define QUERY_MS 10000
+#define TIMEOUT_DEFAULT_MS 30000
 
 static bool is_to_run(enum wait_goal goal)
 {
@@ -42,6 +43,14 @@ struct wait wait_for(enum wait_goal goal, int64_t timeout_ms)
                          .stable_ms = WAIT_STABLE_MS,
                          .deadline_ms = now_ms + timeout_ms,
                          .place_deadline_ms = now_ms + MIN(timeout_ms, WAIT_PLACE_MS)};
+}
+
+struct wait wait_for_option(enum wait_goal goal, int64_t timeout_ms)
+{
+    if (timeout_ms >= 0) return wait_for(goal, timeout_ms);
+    struct wait wait = wait_for(goal, TIMEOUT_DEFAULT_MS);
+    wait.patience_ms = TIMEOUT_DEFAULT_MS;
+    return wait;
 }
 
 static bool conclude(struct reply *reply, enum exit_code exit_code, char *sentence)

@@ -67,6 +67,8 @@ struct wait {
     uint64_t generation;          /* … and the generation that it made, to detect other writers */
 };
 struct wait wait_for(enum wait_goal goal, int64_t timeout_ms);
+/* The same for the value of --timeout. -1, not given: 30 s, plus the phases of enum wait_own. */
+struct wait wait_for_option(enum wait_goal goal, int64_t timeout_ms);
 
 /* A blocking query: returns when `path` has changed after `index` (0: at once), at the time
  * `limit_ms`, or after some seconds. True for success and for 404. */

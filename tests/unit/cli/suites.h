@@ -9,7 +9,7 @@ Suite *status_suite(void);
 Suite *table_suite(void);
 Suite *yaml_suite(void);
 Suite *manifest_file_suite(void);
-Suite *spec_options_suite(void);
+Suite *options_suite(void);
 Suite *exit_code_suite(void);
 Suite *wait_suite(void);
 Suite *job_suite(void);

@@ -185,10 +185,12 @@ END_TEST
 
 START_TEST(a_log_that_cannot_be_read_is_not_followed_in_silence)
 {
-    char *arguments[] = {"logs", "mute", "--follow", NULL};
-    global_options.server = g_strdup_printf("127.0.0.1:%u", http_peer_port());
-    ck_assert_int_eq(logs_command(3, arguments), EXIT_NO_SERVER);
-    g_clear_pointer(&global_options.server, g_free);
+    char *argv[] = {"logs", "mute", "--follow", NULL};
+    int argc = 3;
+    ck_assert_int_eq(options_parse(logs_command.options[0], &argc, argv, NULL), OPTIONS_PARSED);
+    struct invocation call = {.arguments = argv + 1, .count = 1, .api = open_api(true)};
+    ck_assert_int_eq(logs_command.run(&call), EXIT_NO_SERVER);
+    close_api(call.api, &(struct reply){0});
 }
 END_TEST
 

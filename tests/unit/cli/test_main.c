@@ -8,7 +8,7 @@ int main(void)
     srunner_add_suite(runner, table_suite());
     srunner_add_suite(runner, yaml_suite());
     srunner_add_suite(runner, manifest_file_suite());
-    srunner_add_suite(runner, spec_options_suite());
+    srunner_add_suite(runner, options_suite());
     srunner_add_suite(runner, status_suite());
     srunner_add_suite(runner, exit_code_suite());
     srunner_add_suite(runner, wait_suite());
