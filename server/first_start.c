@@ -6,7 +6,6 @@
 #include "controlplane/decide/bootstrap.h"
 #include "server/cluster_client.h"
 
-#define FIRST_START_ERROR g_quark_from_static_string("brood-first-start")
 #define POLL_MS 200
 #define REQUEST_TIMEOUT_MS 2000
 #define LOG_MS 5000

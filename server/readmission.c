@@ -9,7 +9,6 @@
 #include "server/cluster_client.h"
 #include <unistd.h>
 
-#define READMISSION_ERROR g_quark_from_static_string("brood-rejoin")
 #define POLL_MS 1000
 #define REQUEST_TIMEOUT_MS 3000
 #define LOG_MS 10000

@@ -1,4 +1,5 @@
 #include "http/serve/tls_port.h"
+#include "base/error.h"
 #include "http/serve/problem.h"
 #include "model/json/json.h"
 #include "tls/issue.h"
