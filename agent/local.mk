@@ -38,12 +38,15 @@ agent_libagent_a_SOURCES = \
 	agent/decide/formats/log_line.c agent/decide/formats/log_line.h \
 	agent/decide/formats/notify_message.c agent/decide/formats/notify_message.h \
 	agent/decide/supervisor/supervisor.c agent/decide/supervisor/supervisor.h \
+	agent/decide/supervisor/supervisor_assignments.c \
 	agent/decide/supervisor/supervisor_child.c agent/decide/supervisor/supervisor_child.h \
+	agent/decide/supervisor/supervisor_effects.c \
 	agent/decide/supervisor/supervisor_handoff.c \
 	agent/decide/supervisor/supervisor_internal.h \
 	agent/decide/supervisor/supervisor_life.c agent/decide/supervisor/supervisor_life.h \
+	agent/decide/supervisor/supervisor_processes.c \
 	agent/decide/supervisor/supervisor_questions.c \
-	agent/decide/supervisor/supervisor_runner.c \
+	agent/decide/supervisor/supervisor_transition.c \
 	agent/logs/log_file.c agent/logs/log_file.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \
 	agent/logs/log_request.c agent/logs/log_request.h \

@@ -108,11 +108,83 @@ bool child_checks_readiness(const struct child *child)
     return ready != NULL && ready->type != BROOD__READY__TYPE__EXEC;
 }
 
+uint64_t child_stable_ms(const struct child *child)
+{
+    const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
+    return ready != NULL && ready->stable_ms > 0 ? (uint64_t)ready->stable_ms : 0;
+}
+
 bool child_is_checked(const struct child *child)
 {
     return child->assignment != NULL &&
            (child_checks_readiness(child) || child->assignment->spec->health != NULL ||
             child->status->runner != NULL);
+}
+
+bool child_awaits_reload(const struct child *child)
+{
+    return child->assignment->reload_index > child->status->reloaded_index;
+}
+
+void child_note_reload(struct child *child, const char *trouble)
+{
+    MESSAGE_SET(child->status, reloaded_index, child->assignment->reload_index);
+    g_free(child->status->reload_trouble);
+    child->status->reload_trouble = g_strdup(trouble);
+}
+
+bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage)
+{
+    return child->status->runner == NULL || child->status->runner->stage >= stage;
+}
+
+/* For a new process, which reads its configuration anyway. */
+static void reset_runner(struct child *child)
+{
+    bool was_asked = child->reload_asked == child->assignment->reload_index;
+    if (child_awaits_reload(child))
+        child_note_reload(child, was_asked ? "it ended during the reload" : NULL);
+    g_clear_pointer(&child->status->runner, message_free);
+    if (spec_needs_runner(child->assignment->spec))
+        child->status->runner = message_new(&brood__runner_report__descriptor);
+}
+
+struct child_exit child_exit_of_program(const struct child *child, const struct child_exit *exit)
+{
+    const Brood__RunnerReport *runner = child->status->runner;
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    struct child_exit result = *exit;
+    if (runner == NULL) return result;
+    /* hooks.after_stop may outlast the time to stop. */
+    result.late = runner->late || (exit->late && exit->signal == SIGKILL);
+    if (runner->late && !exit->late) {
+        result.asked = signal_from_name(spec->stop_signal);
+        result.limit_ms = warden_rest_ms(spec->shutdown_ms, exit->code);
+    }
+    if (runner->left != NULL && (result.late || !spec_process(spec)->forking)) {
+        result.left = 1;
+        result.left_names = runner->left;
+    }
+    return result;
+}
+
+bool child_has_told_conflict(const struct child *child)
+{
+    return child->status->conflict != NULL && child->status->conflict->index != 0;
+}
+
+/* Clears the hand-off of an epoch that is over. */
+static void forget_handoff(struct child *child)
+{
+    Brood__ChildStatus *status = child->status;
+    g_clear_pointer(&status->handoff, message_free);
+    g_clear_pointer(&status->handoff_trouble, g_free);
+    status->has_handoff_delivered = FALSE;
+    status->handoff_delivered = 0;
+    child->handoff_asked = 0;
+    child->handoff_given = 0;
+    child->conflict = false;
+    g_clear_pointer(&status->conflict, message_free);
 }
 
 void child_take_assignment(struct child *child, Brood__Assignment *assignment, uint32_t incarnation)
@@ -142,7 +214,7 @@ void child_take_assignment(struct child *child, Brood__Assignment *assignment, u
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
     child->unrecorded = false;
-    child_forget_handoff(child);
+    forget_handoff(child);
     child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
     child->signal_seen = assignment->signal_index;
 }
@@ -272,7 +344,7 @@ void child_begin(struct child *child, uint64_t now_ms)
     child->ended_ms = 0;
     forget_checks(child);
     child->signal_seen = child->assignment->signal_index;
-    child_begin_runner(child);
+    reset_runner(child);
     child->handoff_given = 0;
     g_clear_pointer(&status->handoff_trouble, g_free);
 }

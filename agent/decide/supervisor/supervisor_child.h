@@ -55,14 +55,14 @@ bool assignment_is_temporary(const Brood__Assignment *assignment);
 bool assignment_limits_stop(const Brood__Assignment *assignment);
 /* The shorter of that limit and the spec's shutdown_ms; -1: none. */
 int64_t assignment_stop_ms(const Brood__Assignment *assignment);
-/* Has a child that was replaced answered resolve_conflict, or ended? (supervisor_handoff.c) */
+/* Has a child that was replaced answered resolve_conflict, or ended? */
 bool child_has_told_conflict(const struct child *child);
-/* Clears the hand-off of an epoch that is over. (supervisor_handoff.c) */
-void child_forget_handoff(struct child *child);
-/* supervisor_runner.c. Has its runner come as far as `stage`? True if it has none. */
+/* Has its runner come as far as `stage`? True if it has none. */
 bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage);
-/* For a new process, which reads its configuration anyway. */
-void child_begin_runner(struct child *child);
+/* Does its assignment request a reload that has not been done? */
+bool child_awaits_reload(const struct child *child);
+/* Records that reload as done. `trouble` is copied; NULL if it succeeded. */
+void child_note_reload(struct child *child, const char *trouble);
 /* The warden sees only the runner's end. Adds what that has reported; borrows from `child`. */
 struct child_exit child_exit_of_program(const struct child *child, const struct child_exit *exit);
 int child_stop_signal(const struct child *child);
@@ -83,6 +83,8 @@ void child_note_failed_check(struct child *child);
 void child_set_text(struct child *child, const char *text);
 /* Is it ready only when a check says so? */
 bool child_checks_readiness(const struct child *child);
+/* How long it must stay up before it counts as running. */
+uint64_t child_stable_ms(const struct child *child);
 /* Does it have a readiness or a health check, or a runner to listen to? */
 bool child_is_checked(const struct child *child);
 void child_note_limit(struct child *child, const struct restart_decision *decision);

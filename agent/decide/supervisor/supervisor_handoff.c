@@ -20,8 +20,7 @@ static void keep_answer(struct supervisor *supervisor, struct child *child,
 {
     g_clear_pointer(&child->status->handoff, message_free);
     child->status->handoff = answer_copy(answer);
-    supervisor_add_effect(supervisor, child, EFFECT_SAVE);
-    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    supervisor_save_and_report(supervisor, child);
 }
 
 /* A state that its process is to be given, once, when it is ready. */
@@ -65,25 +64,7 @@ void supervisor_follow_handoff(struct supervisor *supervisor, struct child *chil
     follow_question(supervisor, child);
 }
 
-void child_forget_handoff(struct child *child)
-{
-    Brood__ChildStatus *status = child->status;
-    g_clear_pointer(&status->handoff, message_free);
-    g_clear_pointer(&status->handoff_trouble, g_free);
-    status->has_handoff_delivered = FALSE;
-    status->handoff_delivered = 0;
-    child->handoff_asked = 0;
-    child->handoff_given = 0;
-    child->conflict = false;
-    g_clear_pointer(&status->conflict, message_free);
-}
-
 /* ---------------------------------------------------------------- two that live at once */
-
-bool child_has_told_conflict(const struct child *child)
-{
-    return child->status->conflict != NULL && child->status->conflict->index != 0;
-}
 
 /* Also in the record, so that the next agent does not restart the child. */
 static void keep_conflict(struct supervisor *supervisor, struct child *child,

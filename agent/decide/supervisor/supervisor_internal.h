@@ -1,5 +1,7 @@
-/* supervisor_internal.h — what the parts of the supervisor share; inside of supervisor*.c.
- * Pure. */
+/* supervisor_internal.h — what the files of the supervisor share. Pure.
+ *
+ * supervisor.c passes each event to a handler. The sections below are in the order of their
+ * dependencies: a file calls only those that come before it. */
 #ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_INTERNAL_H
 #define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_INTERNAL_H
 
@@ -29,32 +31,15 @@ struct supervisor {
     struct supervisor_effects *effects;
 };
 
-void supervisor_add_effect(struct supervisor *supervisor, const struct child *child,
-                           enum supervisor_effect_kind kind);
-void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
-void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
-/* Remembers that the child's epoch is over on this node. */
-void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
+/* supervisor_effects.c */
+/* Appends an effect for the child's process. The result is valid until the next one is added. */
+struct supervisor_effect *supervisor_add_effect(struct supervisor *supervisor,
+                                                const struct child *child,
+                                                enum supervisor_effect_kind kind);
+void supervisor_save_and_report(struct supervisor *supervisor, const struct child *child);
 /* Both set `error` and return false. */
 bool supervisor_stale(GError **error, const char *name, const char *why);
 bool supervisor_refuse(GError **error, enum error_code code, const char *name, const char *why);
-
-/* supervisor_questions.c: each chooses the event to look up in the table. */
-enum life_event supervisor_ask_start(const struct supervisor *supervisor,
-                                     const struct child *child);
-enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
-                                   const struct child_exit *exit);
-enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
-                                           const struct start_failure *failure);
-enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
-
-/* supervisor_runner.c. supervisor_follow_reload runs after every transition. */
-void supervisor_follow_reload(struct supervisor *supervisor, struct child *child);
-/* Of a starting child: lets its runner go on once it is ready. False if there is no runner to wait
- * for. */
-bool supervisor_await_runner(struct supervisor *supervisor, struct child *child);
-bool supervisor_step_runner(struct supervisor *supervisor, struct child *child,
-                            const Brood__RunnerReport *report, GError **error);
 
 /* supervisor_handoff.c. supervisor_follow_handoff runs after every transition. */
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
@@ -66,5 +51,45 @@ bool supervisor_step_conflict_answered(struct supervisor *supervisor,
                                        const struct supervisor_event *event, GError **error);
 bool supervisor_step_handoff_given(struct supervisor *supervisor,
                                    const struct supervisor_event *event, GError **error);
+
+/* supervisor_transition.c */
+/* A child in state CHILD_NEW, owned by the supervisor. */
+struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
+/* Every transition of the life table goes through here. An impossible event aborts. */
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
+void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
+                             uint64_t deadline_ms);
+/* Sets the deadline at which a starting child has been up for stable_ms. */
+void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
+/* Delivers the assignment's signal once, after exec. */
+void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child);
+/* Remembers that the child's epoch is over on this node. */
+void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
+
+/* supervisor_questions.c: each chooses the event to look up in the table. */
+enum life_event supervisor_ask_start(const struct supervisor *supervisor,
+                                     const struct child *child);
+enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
+                                   const struct child_exit *exit);
+enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
+                                           const struct start_failure *failure);
+enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
+
+/* supervisor_assignments.c: each handles the event of its name. */
+bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
+                          GError **error);
+bool supervisor_step_disown(struct supervisor *supervisor, const struct supervisor_event *event,
+                            GError **error);
+bool supervisor_step_acknowledged(struct supervisor *supervisor,
+                                  const struct supervisor_event *event, GError **error);
+void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms);
+
+/* supervisor_processes.c */
+/* Handles any event about one live process. */
+bool supervisor_step_process(struct supervisor *supervisor, const struct supervisor_event *event,
+                             GError **error);
+/* Handles EVENT_ALIVE: adopts the process, or kills it if it matches no record. */
+bool supervisor_step_alive(struct supervisor *supervisor, const struct supervisor_event *event,
+                           GError **error);
 
 #endif

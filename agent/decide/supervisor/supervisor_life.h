@@ -1,5 +1,5 @@
-/* supervisor_life.h — the life of one child as a table; inside of supervisor.c, and walked by its
- * test. Pure. */
+/* supervisor_life.h — the life of one child as a table; supervisor_transition.c applies it. Pure.
+ */
 #ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_LIFE_H
 #define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_LIFE_H
 

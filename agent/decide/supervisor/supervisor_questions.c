@@ -12,12 +12,6 @@ static bool may_start(const struct supervisor *supervisor, const struct child *c
            lease_may_start(&supervisor->lease, supervisor->now_ms, ends_with_lease);
 }
 
-bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch)
-{
-    const struct child *child = g_tree_lookup(supervisor->children, name);
-    return child != NULL && child_state_is_alive(child->state) && child->live_epoch == epoch;
-}
-
 enum life_event supervisor_ask_start(const struct supervisor *supervisor, const struct child *child)
 {
     return may_start(supervisor, child) ? LIFE_START : LIFE_WAIT;

@@ -1,0 +1,189 @@
+/* supervisor_assignments.c — events that say what is to run: a new, changed or withdrawn
+ * assignment, the acknowledgement of an end, and the node's leave. */
+#include "agent/decide/supervisor/supervisor_internal.h"
+#include "base/message.h"
+#include "model/auth/secrets.h"
+#include "model/spec/spec.h"
+
+/* The first event of an epoch of which nothing lives yet. */
+static void begin_epoch(struct supervisor *supervisor, struct child *child,
+                        const Brood__Assignment *assignment)
+{
+    const struct ended_epoch *ended_epoch =
+        g_hash_table_lookup(supervisor->ended_epochs, child->name);
+    bool resumed = ended_epoch != NULL && ended_epoch->epoch == assignment->epoch &&
+                   ended_epoch->resume_after > 0;
+    uint32_t incarnation = MAX(assignment->incarnation, resumed ? ended_epoch->resume_after : 0);
+    supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+    if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
+    child->state = CHILD_NEW;
+    child_take_assignment(child, assignment_copy(assignment), incarnation);
+    if (!child_wants_up(child)) {
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    } else if (ended_epoch != NULL && !resumed && assignment->epoch <= ended_epoch->epoch) {
+        child_set_why(child,
+                      "epoch %" G_GUINT64_FORMAT
+                      " is over on this node, which has seen %" G_GUINT64_FORMAT,
+                      assignment->epoch, ended_epoch->epoch);
+        supervisor_enter(supervisor, child, LIFE_REFUSED);
+    } else if (incarnation > 0 && assignment_is_temporary(assignment)) {
+        child_set_why(child, "its record was lost, and it is temporary");
+        supervisor_enter(supervisor, child, LIFE_REFUSED);
+    } else {
+        supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
+    }
+}
+
+/* A new epoch. A process of the old one is killed first. */
+static void replace_epoch(struct supervisor *supervisor, struct child *child,
+                          const Brood__Assignment *assignment)
+{
+    if (!child_state_is_alive(child->state)) {
+        supervisor_note_ended_epoch(supervisor, child);
+        begin_epoch(supervisor, child, assignment);
+        return;
+    }
+    if (child->state != CHILD_DISOWNED) supervisor_enter(supervisor, child, LIFE_DISOWNED);
+    message_free(child->next);
+    child->next = assignment_copy(assignment);
+    bool same = child->live_epoch == assignment->epoch;
+    child->next_incarnation = MAX(assignment->incarnation, same ? child->live_incarnation : 0);
+}
+
+/* An update within the current epoch. */
+static void change_epoch(struct supervisor *supervisor, struct child *child,
+                         const Brood__Assignment *assignment)
+{
+    Brood__Assignment *before = child->assignment;
+    Brood__Assignment *now = assignment_copy(assignment);
+    bool was_up = before->want == BROOD__ASSIGNMENT__WANT__UP;
+    int64_t limit_ms = assignment_stop_ms(before), patience_ms = before->spec->shutdown_ms;
+    bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
+    if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
+    /* An epoch keeps the secrets that it began with. */
+    if (secrets_find_missing(before->spec) == NULL) secrets_swap(before->spec, now->spec);
+    child->assignment = now;
+    message_free(before);
+    int64_t tighter_ms = assignment_stop_ms(now);
+    bool sooner = tighter_ms >= 0 && (limit_ms < 0 || tighter_ms < limit_ms);
+    bool later = patience_ms >= 0 && !assignment_limits_stop(now) &&
+                 (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > patience_ms);
+    if (!child_wants_up(child) &&
+        (was_up || sooner || other_signal || child_state_is_final(child->state))) {
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    } else {
+        supervisor_enter(supervisor, child, LIFE_CHANGED);
+        supervisor_await_ready(supervisor, child); /* as its spec says now */
+    }
+    if (later && child->state == CHILD_STOPPING && !was_up)
+        supervisor_add_effect(supervisor, child, EFFECT_EXTEND)->kill_after_ms = tighter_ms;
+    supervisor_deliver_signal(supervisor, child);
+}
+
+static bool check_assignment(const Brood__Assignment *assignment, GError **error)
+{
+    const Brood__ChildSpec *spec = assignment->spec;
+    if (spec == NULL || spec->name == NULL || !name_is_valid(spec->name))
+        return supervisor_refuse(error, ERROR_INVALID, "?", "an assignment without a name");
+    if (assignment->epoch == 0)
+        return supervisor_refuse(error, ERROR_INVALID, spec->name, "an assignment without epoch");
+    if (spec->n_command == 0 && assignment->want == BROOD__ASSIGNMENT__WANT__UP)
+        return supervisor_refuse(error, ERROR_INVALID, spec->name, "a spec without command");
+    return true;
+}
+
+bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
+                          GError **error)
+{
+    if (!check_assignment(assignment, error)) return false;
+    const char *name = assignment->spec->name;
+    if (!supervisor->listed || supervisor->leaving)
+        return supervisor_stale(error, name, "not a time for new assignments");
+    struct child *child = g_tree_lookup(supervisor->children, name);
+    if (child == NULL) {
+        begin_epoch(supervisor, supervisor_add_child(supervisor, name), assignment);
+        return true;
+    }
+    if (child->state == CHILD_DISOWNED && child->unrecorded && child->next == NULL &&
+        assignment->epoch == child->live_epoch) {
+        replace_epoch(supervisor, child, assignment);
+        return true;
+    }
+    const Brood__Assignment *known = child->next != NULL ? child->next : child->assignment;
+    uint64_t epoch = known != NULL ? known->epoch : child->live_epoch;
+    if (assignment->epoch < epoch)
+        return supervisor_stale(error, name, "an epoch lower than one seen");
+    if (assignment->epoch > epoch) {
+        replace_epoch(supervisor, child, assignment);
+        return true;
+    }
+    if (known != NULL && assignment->index < known->index)
+        return supervisor_stale(error, name, "an index lower than one seen");
+    if (known != NULL && assignment->index == known->index && assignment->want == known->want &&
+        secrets_find_missing(known->spec) == NULL)
+        return true;
+    if (child->state != CHILD_DISOWNED) change_epoch(supervisor, child, assignment);
+    else if (child->next != NULL) replace_epoch(supervisor, child, assignment);
+    return true;
+}
+
+bool supervisor_step_disown(struct supervisor *supervisor, const struct supervisor_event *event,
+                            GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL) return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not known");
+    if (child->next != NULL && event->epoch == child->next->epoch) {
+        g_clear_pointer(&child->next, message_free);
+        return true;
+    }
+    if (event->epoch != child->live_epoch)
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "another epoch is known");
+    child->unwanted = true;
+    supervisor_enter(supervisor, child, LIFE_DISOWNED);
+    return true;
+}
+
+bool supervisor_step_acknowledged(struct supervisor *supervisor,
+                                  const struct supervisor_event *event, GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child != NULL && child->conflict && child_has_told_conflict(child) &&
+        child->live_epoch == event->epoch && !child_state_is_final(child->state)) {
+        supervisor_enter(supervisor, child, LIFE_DISOWNED); /* its state is stored */
+        return true;
+    }
+    if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "has not ended");
+    supervisor_enter(supervisor, child, LIFE_ACKNOWLEDGED);
+    return true;
+}
+
+static gboolean leave_one(gpointer key, gpointer value, gpointer data)
+{
+    struct supervisor *supervisor = data;
+    struct child *child = value;
+    (void)key;
+    if (child_state_is_final(child->state)) return FALSE;
+    if (child->state == CHILD_DISOWNED) {
+        g_clear_pointer(&child->next, message_free);
+        return FALSE;
+    }
+    Brood__Assignment *assignment = child->assignment;
+    assignment->has_want = TRUE;
+    assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
+    int64_t limit_ms = assignment_stop_ms(assignment);
+    if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms) {
+        assignment->has_stop_within_ms = TRUE;
+        assignment->stop_within_ms = supervisor->leave_limit_ms;
+    }
+    supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    return FALSE;
+}
+
+void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms)
+{
+    supervisor->leaving = true;
+    supervisor->leave_limit_ms = limit_ms;
+    supervisor->leave_end_ms = supervisor->now_ms + (uint64_t)limit_ms;
+    g_tree_foreach(supervisor->children, leave_one, supervisor);
+}

@@ -1,0 +1,242 @@
+/* supervisor_processes.c — events about a child's process, from the warden, its checks and its
+ * runner; and the adoption of the processes that a new agent finds. */
+#include "agent/decide/supervisor/supervisor_internal.h"
+#include "base/message.h"
+#include "model/spec/spec.h"
+
+static bool is_same(const struct child *child, const struct supervisor_event *event)
+{
+    return child->live_epoch == event->epoch && child->live_incarnation == event->incarnation;
+}
+
+static void note_started(struct child *child, int32_t pid, uint64_t started_ms, uint64_t started_at)
+{
+    child->executed = true;
+    child->started_ms = started_ms;
+    MESSAGE_SET(child->status, pid, pid);
+    /* A runner says when the program itself has been started. */
+    if (child->status->runner == NULL) MESSAGE_SET(child->status, started_at, started_at);
+}
+
+static bool step_started(struct supervisor *supervisor, struct child *child,
+                         const struct supervisor_event *event, GError **error)
+{
+    if (child->executed) return supervisor_stale(error, event->name, "started twice");
+    note_started(child, event->pid, supervisor->now_ms, supervisor->wall_ms);
+    limits_in_force_set(child->status, event->limits);
+    bool checked = child_checks_readiness(child) || child->status->runner != NULL;
+    uint64_t wait_ms = child_stable_ms(child);
+    supervisor_enter(supervisor, child, checked || wait_ms > 0 ? LIFE_EXECUTED : LIFE_READY);
+    supervisor_await_ready(supervisor, child);
+    if (child->state == CHILD_STARTING || child->state == CHILD_RUNNING)
+        supervisor_deliver_signal(supervisor, child);
+    return true;
+}
+
+static bool step_not_started(struct supervisor *supervisor, struct child *child,
+                             const struct supervisor_event *event, GError **error)
+{
+    if (child->executed) return supervisor_stale(error, event->name, "has been started");
+    if (event->failure.unused) child_give_back(child);
+    supervisor_enter(supervisor, child,
+                     supervisor_ask_not_started(supervisor, child, &event->failure));
+    return true;
+}
+
+static bool step_exited(struct supervisor *supervisor, struct child *child,
+                        const struct supervisor_event *event, GError **error)
+{
+    if (child->ended_ms != 0) return supervisor_stale(error, event->name, "exited twice");
+    child->ended_ms = supervisor->now_ms;
+    if (event->exit.left > 0) child_note_left(child, &event->exit);
+    supervisor_enter(supervisor, child, LIFE_EXITED);
+    if (child->state == CHILD_ENDING && child->left != NULL)
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    return true;
+}
+
+/* The child asks for more time to stop. It cannot extend a limit that others have set. */
+static bool step_extend(struct supervisor *supervisor, struct child *child,
+                        const struct supervisor_event *event, GError **error)
+{
+    enum child_state state = child->state;
+    bool stops = state == CHILD_STOPPING || state == CHILD_UNHEALTHY || state == CHILD_ENDING;
+    int64_t left_ms =
+        supervisor->leaving ? (int64_t)(supervisor->leave_end_ms - supervisor->now_ms) : INT64_MAX;
+    if (!stops || assignment_limits_stop(child->assignment) || left_ms <= 0)
+        return supervisor_stale(error, event->name, "has no more time to stop");
+    supervisor_add_effect(supervisor, child, EFFECT_EXTEND)->kill_after_ms =
+        MIN(event->limit_ms, left_ms);
+    return true;
+}
+
+static bool step_ready(struct supervisor *supervisor, struct child *child,
+                       const struct supervisor_event *event, GError **error)
+{
+    if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0)
+        return supervisor_stale(error, event->name, "is not awaited");
+    child->passed_ms = supervisor->now_ms;
+    bool waits = child_stable_ms(child) > 0 || child->status->runner != NULL;
+    supervisor_enter(supervisor, child, waits ? LIFE_EXECUTED : LIFE_READY);
+    supervisor_await_ready(supervisor, child);
+    return true;
+}
+
+static bool step_unhealthy(struct supervisor *supervisor, struct child *child,
+                           const struct supervisor_event *event, GError **error)
+{
+    bool judged = child->state == CHILD_RUNNING || child->state == CHILD_STARTING;
+    if (!judged || !child->executed) return supervisor_stale(error, event->name, "is not checked");
+    child_note_failing(child, event->failure.class, event->failure.reason);
+    supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
+    return true;
+}
+
+static bool step_status_text(struct supervisor *supervisor, struct child *child,
+                             const struct supervisor_event *event, GError **error)
+{
+    if (child->state == CHILD_DISOWNED) return supervisor_stale(error, event->name, "is not ours");
+    child_set_text(child, event->text);
+    supervisor_save_and_report(supervisor, child);
+    return true;
+}
+
+/* All that we can do is report it. */
+static void step_unkillable(struct supervisor *supervisor, struct child *child)
+{
+    child->unkillable = true;
+    child_show(child, supervisor->now_ms, supervisor->wall_ms);
+    if (child->state != CHILD_DISOWNED) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    else if (child->unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_STUCK);
+}
+
+/* The program has ended unasked. The child is not ready any more, though its runner lives on. */
+static void note_ending(struct supervisor *supervisor, struct child *child)
+{
+    const char *left = child->status->runner->left;
+    if (left == NULL && spec_hooks(child->assignment->spec)->n_after_stop > 0)
+        left = "its after_stop commands";
+    child->ended_ms = supervisor->now_ms;
+    child_note_left(child, &(struct child_exit){.left_names = left});
+    supervisor_enter(supervisor, child, LIFE_EXITED);
+    if (left != NULL) supervisor_save_and_report(supervisor, child);
+}
+
+static bool step_runner(struct supervisor *supervisor, struct child *child,
+                        const Brood__RunnerReport *report, GError **error)
+{
+    Brood__ChildStatus *status = child->status;
+    if (child->state == CHILD_DISOWNED || status->runner == NULL)
+        return supervisor_stale(error, child->name, "has no runner of ours");
+    if (status->runner->main_pid == 0 && report->main_pid > 0) {
+        MESSAGE_SET(status, started_at, supervisor->wall_ms);
+        child->started_ms = supervisor->now_ms; /* slow hooks do not make a long run */
+    }
+    message_free(status->runner);
+    status->runner = message_copy(&report->base);
+    if (child->state != CHILD_STARTING && child->state != CHILD_RUNNING) return true;
+    if (report->has_failure) {
+        child_note_failing(child, report->failure, report->reason != NULL ? report->reason : "");
+        supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
+    } else if (report->stage == BROOD__RUNNER_REPORT__STAGE__ENDING) {
+        note_ending(supervisor, child);
+    } else {
+        supervisor_await_ready(supervisor, child);
+        supervisor_enter(supervisor, child, LIFE_CHANGED);
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    }
+    return true;
+}
+
+bool supervisor_step_process(struct supervisor *supervisor, const struct supervisor_event *event,
+                             GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child == NULL || !child_state_is_alive(child->state) || !is_same(child, event))
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "no such process");
+    switch (event->kind) {
+    case EVENT_STARTED: return step_started(supervisor, child, event, error);
+    case EVENT_NOT_STARTED: return step_not_started(supervisor, child, event, error);
+    case EVENT_EXITED: return step_exited(supervisor, child, event, error);
+    case EVENT_READY: return step_ready(supervisor, child, event, error);
+    case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
+    case EVENT_UNREADY:
+        if (child_show_unready(child, event->text))
+            supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+        return true;
+    case EVENT_STATUS_TEXT: return step_status_text(supervisor, child, event, error);
+    case EVENT_EXTEND: return step_extend(supervisor, child, event, error);
+    case EVENT_RUNNER: return step_runner(supervisor, child, event->report, error);
+    case EVENT_UNKILLABLE: step_unkillable(supervisor, child); return true;
+    case EVENT_EMPTY:
+        supervisor_enter(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
+        return true;
+    default: g_assert_not_reached();
+    }
+}
+
+/* ---------------------------------------------------------------- adoption */
+
+/* Kills a process that matches no record. A recorded assignment of that name waits for its end. */
+static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
+                          const struct supervisor_event *event)
+{
+    if (child->state == CHILD_RECALLED) {
+        child->next = g_steal_pointer(&child->assignment);
+        child->next_incarnation = child->status->incarnation;
+        if (child->next->epoch == event->epoch)
+            child->next_incarnation = MAX(child->next_incarnation, event->incarnation);
+    } else {
+        child->state = CHILD_NEW; /* an end that its record claims did not happen */
+        child->unrecorded = true;
+    }
+    child->live_epoch = event->epoch;
+    child->live_incarnation = event->incarnation;
+    child->executed = event->executed;
+    supervisor_enter(supervisor, child, LIFE_ADOPT_KILL);
+}
+
+/* Had the previous agent handled this end? It had if the record shows any later step. */
+static bool is_dealt_with(const struct child *child, const struct supervisor_event *event)
+{
+    if (child == NULL) return false;
+    if (is_same(child, event)) return child->state != CHILD_RECALLED || child->had_ended;
+    return event->epoch < child->live_epoch ||
+           (event->epoch == child->live_epoch && event->incarnation < child->live_incarnation);
+}
+
+bool supervisor_step_alive(struct supervisor *supervisor, const struct supervisor_event *event,
+                           GError **error)
+{
+    if (supervisor->listed) return supervisor_stale(error, event->name, "listed too late");
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (event->ended && is_dealt_with(child, event)) return true;
+    bool known = child != NULL && child->state == CHILD_RECALLED && is_same(child, event);
+    if (!known) {
+        if (child == NULL) child = supervisor_add_child(supervisor, event->name);
+        adopt_to_kill(supervisor, child, event);
+        return true;
+    }
+    uint64_t started_at =
+        child->status->has_started_at ? child->status->started_at : supervisor->wall_ms;
+    child->executed = false;
+    child->started_ms = event->started_ms;
+    if (event->executed) note_started(child, event->pid, event->started_ms, started_at);
+    limits_in_force_set(child->status, event->limits);
+    /* The record says what the previous agent had found out by its checks. */
+    bool ready = child_checks_readiness(child) || child->status->runner != NULL
+                     ? child->status->ready
+                     : event->started_ms + child_stable_ms(child) <= supervisor->now_ms;
+    if (!child_wants_up(child)) {
+        supervisor_enter(supervisor, child,
+                         event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
+    } else if (event->executed && child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {
+        supervisor_enter(supervisor, child, LIFE_ADOPT_UNHEALTHY);
+    } else if (event->executed && ready) {
+        supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
+    } else {
+        supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);
+        supervisor_await_ready(supervisor, child);
+    }
+    return true;
+}

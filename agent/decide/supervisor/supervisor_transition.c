@@ -1,0 +1,166 @@
+/* supervisor_transition.c — moves a child to its next state by the life table, and adds the effects
+ * that follow from that. */
+#include "agent/decide/supervisor/supervisor_internal.h"
+#include "model/spec/signals.h"
+#include "model/spec/spec.h"
+
+#define ENDED_EPOCHS_MAX 16384u
+#define UNHEALTHY_STOP_MS 30000
+
+struct child *supervisor_add_child(struct supervisor *supervisor, const char *name)
+{
+    struct child *child = child_new(name);
+    g_tree_insert(supervisor->children, child->name, child);
+    return child;
+}
+
+void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
+                             uint64_t deadline_ms)
+{
+    if (child->deadline_ms == deadline_ms) return;
+    if (child->deadline_ms != NO_DEADLINE) g_tree_remove(supervisor->deadlines, child);
+    child->deadline_ms = deadline_ms;
+    if (deadline_ms != NO_DEADLINE) g_tree_insert(supervisor->deadlines, child, child);
+}
+
+void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child)
+{
+    struct ended_epoch *ended_epoch = g_hash_table_lookup(supervisor->ended_epochs, child->name);
+    uint32_t resume_after = child->unrecorded ? child->live_incarnation : 0;
+    if (ended_epoch != NULL) {
+        if (child->live_epoch >= ended_epoch->epoch)
+            *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
+        return;
+    }
+    /* Forgetting is safe: the session already rejects old answers. This is a second defence. */
+    if (g_hash_table_size(supervisor->ended_epochs) >= ENDED_EPOCHS_MAX)
+        g_hash_table_remove_all(supervisor->ended_epochs);
+    ended_epoch = g_new(struct ended_epoch, 1);
+    *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
+    g_hash_table_insert(supervisor->ended_epochs, g_strdup(child->name), ended_epoch);
+}
+
+static void remove_child(struct supervisor *supervisor, struct child *child)
+{
+    supervisor_note_ended_epoch(supervisor, child);
+    g_tree_steal(supervisor->children, child->name);
+    g_ptr_array_add(supervisor->gone, child);
+}
+
+static void add_stop(struct supervisor *supervisor, const struct child *child)
+{
+    int64_t limit_ms = assignment_stop_ms(child->assignment);
+    int signal = child_stop_signal(child);
+    /* An unhealthy child must not take for ever to stop. */
+    if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
+    struct supervisor_effect *stop = supervisor_add_effect(supervisor, child, EFFECT_STOP);
+    stop->signal = limit_ms == 0 ? 0 : signal;
+    stop->kill_after_ms = limit_ms;
+}
+
+static void act(struct supervisor *supervisor, struct child *child, unsigned actions)
+{
+    if ((actions & ACTION_START) != 0) child_begin(child, supervisor->now_ms);
+    child_show(child, supervisor->now_ms, supervisor->wall_ms);
+    if ((actions & ACTION_SAVE) != 0) supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+    if ((actions & ACTION_FORGET) != 0) supervisor_add_effect(supervisor, child, EFFECT_FORGET);
+    if ((actions & ACTION_START) != 0) supervisor_add_effect(supervisor, child, EFFECT_START);
+    if ((actions & ACTION_STOP) != 0) add_stop(supervisor, child);
+    if ((actions & ACTION_KILL) != 0) supervisor_add_effect(supervisor, child, EFFECT_STOP);
+    if ((actions & ACTION_REPORT) != 0) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+}
+
+/* A runner ignores a repeated request, so a new agent simply sends it again. */
+static void ask_runner(struct supervisor *supervisor, const struct child *child,
+                       enum runner_request request, int32_t value)
+{
+    struct supervisor_effect *effect = supervisor_add_effect(supervisor, child, EFFECT_ASK_RUNNER);
+    effect->request = request;
+    effect->value = value;
+}
+
+static void follow_reload(struct supervisor *supervisor, struct child *child)
+{
+    if (child->state != CHILD_RUNNING || !child_awaits_reload(child)) return;
+    const Brood__Reload *reload = spec_reload(child->assignment->spec);
+    const Brood__RunnerReport *runner = reload->n_commands > 0 ? child->status->runner : NULL;
+    uint64_t index = child->assignment->reload_index;
+    int32_t number = (int32_t)(index % INT32_MAX) + 1; /* what a signal can carry, and not 0 */
+    if (runner != NULL && runner->reloaded != (uint32_t)number) {
+        if (child->reload_asked != index) ask_runner(supervisor, child, RUNNER_RELOAD, number);
+        child->reload_asked = index;
+        return;
+    }
+    child_note_reload(child, runner != NULL ? runner->reload_trouble : NULL);
+    /* Before the record: if the agent dies in between, two reloads are better than none. */
+    if (child->status->reload_trouble == NULL && reload->signal != NULL)
+        supervisor_add_effect(supervisor, child, EFFECT_SIGNAL)->signal =
+            signal_from_name(reload->signal);
+    supervisor_save_and_report(supervisor, child);
+}
+
+void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event)
+{
+    const struct life_rule *rule = life_rule(child->state, event);
+    if (!rule->possible) {
+        g_error("child '%s' is %s: '%s' cannot happen", child->name, child_state_name(child->state),
+                life_event_name(event));
+    }
+    bool was_alive = child_state_is_alive(child->state);
+    if (was_alive) supervisor->alive -= 1;
+    if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
+    child->state = rule->next;
+    if (child_state_is_alive(child->state)) supervisor->alive += 1;
+    if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
+    if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
+    else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
+        supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+    act(supervisor, child, rule->actions);
+    bool lives = was_alive || child_state_is_alive(child->state);
+    bool checked = child_is_checked(child);
+    if (lives && (checked || child->watched))
+        supervisor_add_effect(supervisor, child, EFFECT_CHECK);
+    child->watched = checked;
+    supervisor_follow_handoff(supervisor, child);
+    follow_reload(supervisor, child);
+    if (child->state == CHILD_GONE) remove_child(supervisor, child);
+}
+
+/* Lets the runner of a starting child continue once the child is ready. False if there is no runner
+ * to wait for. */
+static bool await_runner(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__RunnerReport *runner = child->status->runner;
+    if (runner == NULL) return false;
+    if (runner->stage != BROOD__RUNNER_REPORT__STAGE__PREPARING && child->passed_ms == 0 &&
+        !child_checks_readiness(child))
+        child->passed_ms = supervisor->now_ms;
+    if (runner->stage == BROOD__RUNNER_REPORT__STAGE__EXECUTING && child->passed_ms != 0)
+        ask_runner(supervisor, child, RUNNER_READY, 0);
+    return runner->stage != BROOD__RUNNER_REPORT__STAGE__STARTED;
+}
+
+void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
+{
+    bool checked = child_checks_readiness(child) || child->status->runner != NULL;
+    if (child->state != CHILD_STARTING || !child->executed) return;
+    if (await_runner(supervisor, child)) return;
+    uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
+    bool waits = checked && child->passed_ms == 0;
+    supervisor_set_deadline(supervisor, child,
+                            waits ? NO_DEADLINE : since_ms + child_stable_ms(child));
+}
+
+void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__Assignment *assignment = child->assignment;
+    if (assignment->signal_index <= child->signal_seen) return;
+    if (child->state == CHILD_STARTING && !child->executed) return; /* once its program runs */
+    child->signal_seen = assignment->signal_index;
+    /* Also while it is stopping: an operator may want a stack dump, or to end the wait. */
+    bool alive =
+        child->executed && child_state_is_alive(child->state) && child->state != CHILD_DISOWNED;
+    int signal = assignment->signal != NULL ? signal_from_name(assignment->signal) : 0;
+    if (alive && signal != 0)
+        supervisor_add_effect(supervisor, child, EFFECT_SIGNAL)->signal = signal;
+}
