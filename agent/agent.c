@@ -24,9 +24,6 @@
 /* A service manager may signal all our processes at once: wait for the warden's order to leave. */
 #define RESTART_MS 500
 #define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* for children that have left this node */
-#define SLACK_MS 1000 /* for the final kills, after the children's time limits */
-#define REPORT_MS 3000
-#define FLUSH_MS 50
 
 /* ---------------------------------------------------------------- the registration */
 
@@ -159,74 +156,6 @@ static void on_ended_known(const Brood__ChildStatus *status, void *data)
     agent_feed(data, &event);
 }
 
-/* ---------------------------------------------------------------- leaving */
-
-static void agent_finish(struct agent *agent)
-{
-    g_autoptr(GError) error = NULL;
-    if (agent->finished) return;
-    agent->finished = true;
-    if (!warden_link_shutdown(agent->link, &error)) g_warning("shutdown: %s", error->message);
-    deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
-}
-
-static void agent_left(bool told, void *data)
-{
-    struct agent *agent = data;
-    g_message("left node=%s reported=%d", agent->options->name, told);
-    agent_finish(agent);
-}
-
-void agent_leave_check(struct agent *agent)
-{
-    if (!agent->ready || agent->finished || agent->telling ||
-        supervisor_any_alive(agent->supervisor))
-        return;
-    agent->telling = true;
-    deadline_set(&agent->leave_limit, UINT64_MAX);
-    /* Erase the stored lease first, or the next agent could start children that run elsewhere by
-     * then. If that fails, do not report the leave: the children move when the lease ends. */
-    struct store_lease none = {.lease_ms = agent->lease.lease_ms,
-                               .kill_budget_ms = agent->lease.kill_budget_ms};
-    g_autoptr(GError) error = NULL;
-    if (!store_save_lease(agent->store, &none, &error)) {
-        g_warning("the leave is not told: %s", error->message);
-        agent_left(false, agent);
-        return;
-    }
-    agent_report_all(agent);
-    session_leave(agent->session, REPORT_MS);
-}
-
-/* Extends the leave for a child that may take `limit_ms` more to stop. */
-void agent_leave_await(struct agent *agent, int64_t limit_ms)
-{
-    if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
-    uint64_t end_ms = clock_boot_ms() + (uint64_t)limit_ms + SLACK_MS;
-    if (agent->leaving && !agent->telling && end_ms > agent->leave_limit.due_ms)
-        deadline_set(&agent->leave_limit, end_ms);
-}
-
-static void agent_leave(struct agent *agent)
-{
-    if (agent->leaving) return;
-    agent->leaving = true;
-    agent->restarting = false;
-    deadline_set(&agent->exit_soon, UINT64_MAX);
-    g_message("leaving node=%s children=%zu", agent->options->name,
-              supervisor_count(agent->supervisor));
-    if (agent->ready) agent_leave_begin(agent);
-}
-
-void agent_leave_begin(struct agent *agent)
-{
-    session_hold(agent->session);
-    deadline_set(&agent->leave_limit, clock_boot_ms() + SLACK_MS);
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE,
-                                                 .limit_ms = agent->options->stop_within_ms});
-    agent_leave_check(agent);
-}
-
 /* ---------------------------------------------------------------- the loop's own events */
 
 static void on_deadline(void *data)
@@ -269,13 +198,6 @@ static void on_prune(void *data)
     supervisor_each(agent->supervisor, add_name, known);
     logs_prune(agent->logs, known, OUTPUT_KEPT_S);
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS);
-}
-
-static void on_leave_limit(void *data)
-{
-    struct agent *agent = data;
-    g_warning("some children do not stop: the warden kills them");
-    agent_finish(agent);
 }
 
 static void on_exit_soon(void *data)
@@ -321,7 +243,7 @@ static void open_timers(struct agent *agent)
 {
     deadline_open(&agent->timer, &agent->loop, on_deadline, agent);
     deadline_open(&agent->prune, &agent->loop, on_prune, agent);
-    deadline_open(&agent->leave_limit, &agent->loop, on_leave_limit, agent);
+    deadline_open(&agent->leave_limit, &agent->loop, agent_on_leave_limit, agent);
     deadline_open(&agent->exit_soon, &agent->loop, on_exit_soon, agent);
     deadline_open(&agent->save_again, &agent->loop, agent_save_again, agent);
     stop_signal_open(&agent->loop, on_stop_signal, agent);
@@ -358,7 +280,7 @@ static bool open_session(struct agent *agent, GError **error)
         .lease = on_lease,
         .assignments = agent_on_assignments,
         .ended_known = on_ended_known,
-        .left = agent_left,
+        .left = agent_on_left,
         .servers = on_servers,
         .warden_has_read = warden_has_read,
     };
@@ -374,17 +296,36 @@ static struct supervisor_watched watched_child(const char *name, void *data)
     return supervisor_watched(agent->supervisor, name);
 }
 
-static void on_checked(const struct supervisor_event *event, void *data)
+static void feed_event(const struct supervisor_event *event, void *data)
 {
     agent_feed(data, event);
 }
 
 static void open_checks(struct agent *agent)
 {
-    struct child_checks_hooks hooks = {.data = agent, .watched = watched_child, .feed = on_checked};
+    struct child_checks_hooks hooks = {.data = agent, .watched = watched_child, .feed = feed_event};
     g_autofree char *address = agent_address(agent);
     agent->checks = child_checks_open(&agent->loop, agent->launch, &hooks);
     child_checks_set_address(agent->checks, address);
+}
+
+static char **blob_urls(void *data)
+{
+    const struct agent *agent = data;
+    g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", agent->options->name);
+    return session_urls(agent->session, path);
+}
+
+static void on_prefetched(const char *name, void *data)
+{
+    agent_report(data, name);
+}
+
+static void open_artifacts(struct agent *agent)
+{
+    struct artifact_needs_hooks hooks = {
+        .data = agent, .blob_urls = blob_urls, .prefetched = on_prefetched};
+    agent->artifacts = artifact_needs_open(&agent->loop, agent->options, agent->supervisor, &hooks);
 }
 
 static bool open_link(struct agent *agent, GError **error)
@@ -420,7 +361,9 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = account_lookups_open(&agent->loop);
     agent->channels = channels_open(&agent->loop);
-    agent_handoff_open(agent);
+    agent->handoffs =
+        handoffs_open(&agent->loop, agent->channels, agent->supervisor, feed_event, agent);
+    open_artifacts(agent);
     if (!check_warden(error)) return false;
     agent->store = store_open(options->data_dir, options->secret_keys, error);
     if (agent->store == NULL) return false;
@@ -446,10 +389,10 @@ void agent_close(struct agent *agent)
     warden_link_close(g_steal_pointer(&agent->link));
     child_checks_close(agent->checks);
     account_lookups_close(agent->accounts);
-    agent_artifacts_close(agent);
+    artifact_needs_close(agent->artifacts);
     session_close(agent->session);
     agent_http_close(agent->http);
-    agent_handoff_close(agent); /* first: closing the channels would call it back */
+    handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     channels_close(agent->channels);
     deadline_close(&agent->timer);
     deadline_close(&agent->prune);
@@ -463,7 +406,6 @@ void agent_close(struct agent *agent)
     uv_loop_close(&agent->loop);
     launch_free(agent->launch);
     reports_free(agent->reports);
-    g_free(agent->artifacts);
     supervisor_free(agent->supervisor);
     supervisor_effects_close(&agent->effects);
     if (agent->awaited != NULL) g_hash_table_unref(agent->awaited);

@@ -1,22 +1,25 @@
-/* agent_internal.h — the state that agent.c, effects.c, handoff.c and warden_events.c share. Loop
- * thread only. */
+/* agent_internal.h — the state that effects.c, leave.c, warden_events.c and agent.c share. Each of
+ * these calls only those that are named before it. Loop thread only. */
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
 #include "agent/agent.h"
 #include "agent/agent_http.h"
-#include "agent/artifacts/cache.h"
+#include "agent/artifacts/needs.h"
 #include "agent/checks/checks.h"
 #include "agent/decide/reports.h"
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/logs/logs.h"
-#include "agent/messages/channel.h"
+#include "agent/messages/handoff.h"
 #include "agent/session/session.h"
 #include "agent/start/account.h"
 #include "agent/start/launch.h"
 #include "agent/store/store.h"
 #include "agent/warden_link.h"
 #include "base/deadline.h"
+
+/* Added to the children's time limits in a leave, for the final kills. */
+#define LEAVE_SLACK_MS 1000
 
 struct agent {
     uv_loop_t loop;
@@ -37,11 +40,10 @@ struct agent {
     bool takes_burst;       /* more assignments than a batch are being fed */
     bool looks_up_self;     /* that is in progress */
     struct child_checks *checks;
-    struct artifact_needs *artifacts; /* NULL until a child has some */
+    struct artifact_needs *artifacts;
     struct logs *logs;
     struct channels *channels;
-    GPtrArray *handoff_requests;   /* of handoff.c */
-    struct deadline handoff_timer; /* at one of these */
+    struct handoffs *handoffs;
     struct agent_http *http;
     struct session *session;
     struct warden_link *link;
@@ -60,13 +62,6 @@ struct agent {
     bool warden_lost, finished;
 };
 
-/* agent.c. The caller initialises the loop first, and calls agent_close even if agent_open
- * fails. */
-bool agent_open(struct agent *agent, const struct agent_options *options, GError **error);
-void agent_close(struct agent *agent);
-/* After the warden's death: saves the lease for the next warden and kills leftover processes. */
-void agent_outlive_warden(struct agent *agent);
-
 /* effects.c: feeds the supervisor and carries its effects out. */
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
 void agent_on_registered(const Brood__AgentRegistered *answer, void *agent);
@@ -78,33 +73,28 @@ void agent_save_again(void *agent);
 /* Loads the children's records. Call it before the warden's first message. */
 bool agent_recall(struct agent *agent, GError **error);
 
-/* handoff.c: requests over a child's channel. Their results reach the supervisor later, as
- * events. */
-void agent_handoff_open(struct agent *agent);
-void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect);
-void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *effect);
-void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect);
-void agent_handoff_close(struct agent *agent);
-
-/* artifacts/needs.c */
-/* The child's assignment is new, has changed, or is gone. */
-void agent_artifacts_follow(struct agent *agent, const char *name);
-/* Before a start: NULL if the child's files are there, else the wait of artifact_cache_fetch. */
-struct artifact_wait *agent_artifacts_await(struct agent *agent, const Brood__ChildSpec *spec,
-                                            artifact_fetched *done, void *data);
-/* Adds the outcome of the child's prefetch to a status, which borrows it. */
-void agent_artifacts_show(const struct agent *agent, Brood__ChildStatus *status);
-/* After the loop's next turn, agent->artifacts is for g_free. */
-void agent_artifacts_close(struct agent *agent);
+/* leave.c */
+/* Requests the leave. It begins at once if the warden has listed its processes. */
+void agent_leave(struct agent *agent);
+/* Begins a leave that was requested before that list was complete. */
+void agent_leave_begin(struct agent *agent);
+/* During a leave, after a child has ended: reports the leave if none is left. */
+void agent_leave_check(struct agent *agent);
+/* session_hooks.left. */
+void agent_on_left(bool told, void *agent);
+/* The callback of agent->leave_limit: some children have not stopped in time. */
+void agent_on_leave_limit(void *agent);
 
 /* warden_events.c */
 extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */
 /* Kills the processes of a dead warden. False if some survive. */
 bool agent_empty_leftovers(struct agent *agent);
 
-/* agent.c */
-void agent_leave_begin(struct agent *agent);                   /* once it knows its children */
-void agent_leave_await(struct agent *agent, int64_t limit_ms); /* a child that is stopping */
-void agent_leave_check(struct agent *agent);                   /* something has ended */
+/* agent.c. The caller initialises the loop first, and calls agent_close even if agent_open
+ * fails. */
+bool agent_open(struct agent *agent, const struct agent_options *options, GError **error);
+void agent_close(struct agent *agent);
+/* After the warden's death: saves the lease for the next warden and kills leftover processes. */
+void agent_outlive_warden(struct agent *agent);
 
 #endif

@@ -302,7 +302,7 @@ static void carry_out_start(struct agent *agent, const struct supervisor_effect 
     awaited->effect = *effect;
     awaited->effect.name = awaited->name;
     g_hash_table_replace(agent->awaited, awaited->name, awaited);
-    awaited->fetch = agent_artifacts_await(agent, spec, on_artifacts, awaited);
+    awaited->fetch = artifact_needs_await(agent->artifacts, spec, on_artifacts, awaited);
     if (awaited->fetch == NULL) find_user(agent, awaited);
 }
 
@@ -325,14 +325,17 @@ static bool agent_give_up_start(struct agent *agent, const struct supervisor_eff
 
 /* ---------------------------------------------------------------- carrying out */
 
-/* An agent that leaves waits for this stop, and for hooks.after_stop. */
+/* An agent that is leaving waits for this stop, and for hooks.after_stop. */
 static void await_stop(struct agent *agent, const struct supervisor_effect *effect)
 {
+    if (!agent->leaving || agent->telling) return;
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
-    bool cleans =
-        effect->kill_after_ms > 0 && assignment != NULL && spec_needs_runner(assignment->spec);
-    agent_leave_await(agent,
-                      effect->kill_after_ms + (cleans ? runner_cleanup_ms(assignment->spec) : 0));
+    int64_t limit_ms = effect->kill_after_ms;
+    if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
+    else if (limit_ms > 0 && assignment != NULL && spec_needs_runner(assignment->spec))
+        limit_ms += runner_cleanup_ms(assignment->spec);
+    uint64_t end_ms = clock_boot_ms() + (uint64_t)limit_ms + LEAVE_SLACK_MS;
+    if (end_ms > agent->leave_limit.due_ms) deadline_set(&agent->leave_limit, end_ms);
 }
 
 static void carry_out_stop(struct agent *agent, const struct supervisor_effect *effect)
@@ -404,7 +407,7 @@ static void carry_out_save(struct agent *agent, const char *name, enum superviso
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
-    agent_artifacts_follow(agent, name);
+    artifact_needs_update(agent->artifacts, name);
     /* The warden would tell the next agent of an exec, so that can wait for the next batch. */
     if (cause == EVENT_STARTED && has_batch(agent)) {
         g_hash_table_add(agent->unsaved, g_strdup(name));
@@ -433,7 +436,7 @@ static void forget_record(struct agent *agent, const char *name)
 static void carry_out_forget(struct agent *agent, const char *name)
 {
     launch_release(agent->launch, name);
-    agent_artifacts_follow(agent, name);
+    artifact_needs_update(agent->artifacts, name);
     forget_record(agent, name);
 }
 
@@ -450,7 +453,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
         told.pid = told.runner->main_pid;
     const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
     if (awaited != NULL && awaited->fetch != NULL) told.reason = (char *)"fetching its artifacts";
-    agent_artifacts_show(agent, &told);
+    artifact_needs_show(agent->artifacts, &told);
     reports_put(agent->reports, &told);
 }
 
@@ -511,9 +514,9 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
     case EFFECT_ASK_RUNNER: carry_out_ask_runner(agent, effect); break;
-    case EFFECT_HANDOFF_ASK: agent_handoff_ask(agent, effect); break;
-    case EFFECT_CONFLICT_ASK: agent_conflict_ask(agent, effect); break;
-    case EFFECT_HANDOFF_GIVE: agent_handoff_give(agent, effect); break;
+    case EFFECT_HANDOFF_ASK: handoffs_request_state(agent->handoffs, effect); break;
+    case EFFECT_CONFLICT_ASK: handoffs_resolve_conflict(agent->handoffs, effect); break;
+    case EFFECT_HANDOFF_GIVE: handoffs_deliver_state(agent->handoffs, effect); break;
     case EFFECT_SAVE: carry_out_save(agent, effect->name, cause); break;
     case EFFECT_FORGET: carry_out_forget(agent, effect->name); break;
     case EFFECT_REPORT: agent_report(agent, effect->name); break;
@@ -613,7 +616,7 @@ static void recall_one(const Brood__AgentRecord *record, void *data)
     struct agent *agent = data;
     if (!supervisor_recall(agent->supervisor, record, store_identity(agent->store)->same_boot))
         g_warning("a record makes no sense name=%s", record->status->name);
-    else agent_artifacts_follow(agent, record->status->name);
+    else artifact_needs_update(agent->artifacts, record->status->name);
 }
 
 bool agent_recall(struct agent *agent, GError **error)

@@ -6,6 +6,7 @@ agent_libagent_a_SOURCES = \
 	agent/agent_internal.h \
 	agent/disk_thread.c agent/disk_thread.h \
 	agent/effects.c \
+	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \
 	agent/process_owner.c agent/process_owner.h \
 	agent/stop_signal.c agent/stop_signal.h \
@@ -13,7 +14,7 @@ agent_libagent_a_SOURCES = \
 	agent/warden_link.c agent/warden_link.h \
 	agent/artifacts/cache.c agent/artifacts/cache.h \
 	agent/artifacts/install.c agent/artifacts/install.h \
-	agent/artifacts/needs.c \
+	agent/artifacts/needs.c agent/artifacts/needs.h \
 	agent/artifacts/tree.c agent/artifacts/tree.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
 	agent/checks/check_order.c agent/checks/check_order.h \
@@ -53,7 +54,7 @@ agent_libagent_a_SOURCES = \
 	agent/logs/log_writer.c agent/logs/log_writer.h \
 	agent/logs/logs.c agent/logs/logs.h \
 	agent/messages/channel.c agent/messages/channel.h \
-	agent/messages/handoff.c \
+	agent/messages/handoff.c agent/messages/handoff.h \
 	agent/messages/message_request.c agent/messages/message_request.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/renewer.c agent/session/renewer.h \

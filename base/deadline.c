@@ -1,5 +1,6 @@
 #include "base/deadline.h"
 #include "base/clock.h"
+#include <glib.h>
 
 #define STEP_MS 1000
 #define LATE_MS 100
@@ -52,4 +53,15 @@ void deadline_close(struct deadline *deadline)
 {
     if (!uv_is_closing((uv_handle_t *)&deadline->timer))
         uv_close((uv_handle_t *)&deadline->timer, NULL);
+}
+
+static void free_data(uv_handle_t *timer)
+{
+    const struct deadline *deadline = timer->data;
+    g_free(deadline->data);
+}
+
+void deadline_close_and_free(struct deadline *deadline)
+{
+    uv_close((uv_handle_t *)&deadline->timer, free_data);
 }

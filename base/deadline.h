@@ -24,5 +24,7 @@ void deadline_open(struct deadline *deadline, uv_loop_t *loop, void (*expired)(v
 void deadline_set(struct deadline *deadline, uint64_t due_ms);
 /* The struct must live until the loop's next turn. */
 void deadline_close(struct deadline *deadline);
+/* For a deadline that is a member of its own `data`: the loop's next turn passes that to g_free. */
+void deadline_close_and_free(struct deadline *deadline);
 
 #endif

@@ -1,19 +1,17 @@
-/* needs.c — follows the assignments: which folders each child needs or may return to, and the fetch
- * for its next generation (raft_fsm/commands/prefetch.c). Nothing of it is kept on disk: the next
- * agent finds the same assignments and the same folders. */
-#include "agent/agent_internal.h"
+#include "agent/artifacts/needs.h"
 #include "base/clock.h"
+#include "base/deadline.h"
 #include "base/message.h"
 #include "model/spec/artifact.h"
 
 #define RETRY_FIRST_MS 2000
 #define RETRY_LAST_MS 300000
-#define LINGER_MS                                                                                  \
-    60000 /* between two epochs a child is not known here, and needs its folders soon */
+/* Between two epochs a child is not known here, but needs its folders again soon. */
+#define LINGER_MS 60000
 #define NEVER UINT64_MAX
 
 struct need {
-    struct agent *agent;
+    struct artifact_needs *needs;
     char *name;
     GHashTable *folders;
     bool gone;       /* the agent has forgotten the child */
@@ -27,15 +25,19 @@ struct need {
 };
 
 struct artifact_needs {
-    struct artifact_cache *cache;
-    GHashTable *children; /* name → struct need */
+    uv_loop_t *loop;
+    const struct agent_options *options;
+    const struct supervisor *supervisor;
+    struct artifact_needs_hooks hooks;
+    struct artifact_cache *cache; /* NULL until a child has artifacts */
+    GHashTable *children;         /* name → struct need */
     struct deadline timer;
     uint64_t due_ms;
 };
 
 static void set_due(struct need *need, uint64_t due_ms)
 {
-    struct artifact_needs *needs = need->agent->artifacts;
+    struct artifact_needs *needs = need->needs;
     need->due_ms = due_ms;
     needs->due_ms = MIN(needs->due_ms, due_ms);
     deadline_set(&needs->timer, needs->due_ms);
@@ -59,23 +61,22 @@ static void need_free(void *data)
     g_free(need);
 }
 
-static struct need *need_of(const struct agent *agent, const char *name)
+static struct need *need_of(const struct artifact_needs *needs, const char *name)
 {
-    return agent->artifacts != NULL ? g_hash_table_lookup(agent->artifacts->children, name) : NULL;
+    return g_hash_table_lookup(needs->children, name);
 }
 
-static struct artifact_wait *fetch(struct agent *agent, Brood__Artifact *const *artifacts,
+static struct artifact_wait *fetch(struct artifact_needs *needs, Brood__Artifact *const *artifacts,
                                    size_t count, artifact_fetched *done, void *data)
 {
     struct artifact_order *order = g_new0(struct artifact_order, 1);
-    g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", agent->options->name);
     order->artifacts = g_ptr_array_new_with_free_func(message_free);
     for (size_t i = 0; i < count; i++)
         g_ptr_array_add(order->artifacts, message_copy(&artifacts[i]->base));
-    order->blob_urls = session_urls(agent->session, path);
-    order->credentials.tls = agent->options->tls;
-    order->credentials.token = agent->options->token;
-    return artifact_cache_fetch(agent->artifacts->cache, order, done, data);
+    order->blob_urls = needs->hooks.blob_urls(needs->hooks.data);
+    order->credentials.tls = needs->options->tls;
+    order->credentials.token = needs->options->token;
+    return artifact_cache_fetch(needs->cache, order, done, data);
 }
 
 static void on_prefetched(const GError *error, void *data)
@@ -89,27 +90,27 @@ static void on_prefetched(const GError *error, void *data)
     need->trouble = g_strdup(trouble);
     need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
     if (error != NULL) set_due(need, clock_boot_ms() + need->retry_ms);
-    if (is_news) agent_report(need->agent, need->name);
+    if (is_news) need->needs->hooks.prefetched(need->name, need->needs->hooks.data);
 }
 
 /* Returns whether the need is over. */
-static gboolean do_if_due(gpointer name, gpointer value, gpointer agent)
+static gboolean do_if_due(gpointer name, gpointer value, gpointer needs)
 {
     struct need *need = value;
     if (need->due_ms > clock_boot_ms()) {
         set_due(need, need->due_ms);
         return FALSE;
     }
-    const Brood__Assignment *assignment = supervisor_assignment(need->agent->supervisor, name);
+    const Brood__Assignment *assignment = supervisor_assignment(need->needs->supervisor, name);
     need->due_ms = NEVER;
     if (!need->gone && assignment != NULL && assignment->n_fetch > 0)
-        need->wait = fetch(agent, assignment->fetch, assignment->n_fetch, on_prefetched, need);
+        need->wait = fetch(needs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
     return need->gone;
 }
 
 static void on_timer(void *data)
 {
-    struct artifact_needs *needs = ((struct agent *)data)->artifacts;
+    struct artifact_needs *needs = data;
     needs->due_ms = NEVER;
     if (g_hash_table_foreach_remove(needs->children, do_if_due, data) > 0)
         artifact_cache_trim(needs->cache);
@@ -128,28 +129,23 @@ static void list_needed(GHashTable *folders, void *data)
     }
 }
 
-static struct artifact_needs *needs_open(struct agent *agent)
+static void open_cache(struct artifact_needs *needs)
 {
-    struct artifact_needs *needs = g_new0(struct artifact_needs, 1);
-    struct artifact_cache_options options = {.data_dir = agent->options->data_dir,
-                                             .unpacker = agent->options->unpacker,
-                                             .bytes_max = agent->options->artifact_cache_bytes,
+    struct artifact_cache_options options = {.data_dir = needs->options->data_dir,
+                                             .unpacker = needs->options->unpacker,
+                                             .bytes_max = needs->options->artifact_cache_bytes,
                                              .list_needed = list_needed,
                                              .data = needs};
-    needs->cache = artifact_cache_open(&agent->loop, &options);
-    needs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
-    needs->due_ms = NEVER;
-    deadline_open(&needs->timer, &agent->loop, on_timer, agent);
-    return needs;
+    needs->cache = artifact_cache_open(needs->loop, &options);
 }
 
-static struct need *need_add(struct agent *agent, const char *name)
+static struct need *need_add(struct artifact_needs *needs, const char *name)
 {
-    if (agent->artifacts == NULL) agent->artifacts = needs_open(agent);
+    if (needs->cache == NULL) open_cache(needs);
     struct need *need = g_new(struct need, 1);
-    *need = (struct need){.agent = agent, .name = g_strdup(name), .due_ms = NEVER};
+    *need = (struct need){.needs = needs, .name = g_strdup(name), .due_ms = NEVER};
     need->folders = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    g_hash_table_insert(agent->artifacts->children, need->name, need);
+    g_hash_table_insert(needs->children, need->name, need);
     return need;
 }
 
@@ -166,14 +162,13 @@ static void note_folders(struct need *need, const Brood__Assignment *assignment)
         g_hash_table_add(need->folders, artifacts_folder(assignment->fetch, assignment->n_fetch));
     for (size_t i = 0; i < assignment->n_keep; i++)
         g_hash_table_add(need->folders, g_strdup(assignment->keep[i]));
-    if (g_hash_table_size(need->folders) < before)
-        artifact_cache_trim(need->agent->artifacts->cache);
+    if (g_hash_table_size(need->folders) < before) artifact_cache_trim(need->needs->cache);
 }
 
-void agent_artifacts_follow(struct agent *agent, const char *name)
+void artifact_needs_update(struct artifact_needs *needs, const char *name)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
-    struct need *need = need_of(agent, name);
+    const Brood__Assignment *assignment = supervisor_assignment(needs->supervisor, name);
+    struct need *need = need_of(needs, name);
     if (assignment == NULL) {
         if (need == NULL) return;
         end_prefetch(need);
@@ -184,7 +179,7 @@ void agent_artifacts_follow(struct agent *agent, const char *name)
     if (need == NULL &&
         assignment->spec->n_artifacts + assignment->n_fetch + assignment->n_keep == 0)
         return;
-    if (need == NULL) need = need_add(agent, name);
+    if (need == NULL) need = need_add(needs, name);
     note_folders(need, assignment);
     if (!need->gone && need->fetch_index == assignment->fetch_index) return;
     end_prefetch(need);
@@ -193,27 +188,42 @@ void agent_artifacts_follow(struct agent *agent, const char *name)
     if (assignment->n_fetch > 0) set_due(need, clock_boot_ms());
 }
 
-struct artifact_wait *agent_artifacts_await(struct agent *agent, const Brood__ChildSpec *spec,
-                                            artifact_fetched *done, void *data)
+struct artifact_wait *artifact_needs_await(struct artifact_needs *needs,
+                                           const Brood__ChildSpec *spec, artifact_fetched *done,
+                                           void *data)
 {
-    agent_artifacts_follow(agent, spec->name);
+    artifact_needs_update(needs, spec->name);
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
-    if (folder == NULL || artifact_cache_has(agent->artifacts->cache, folder)) return NULL;
-    return fetch(agent, spec->artifacts, spec->n_artifacts, done, data);
+    if (folder == NULL || artifact_cache_has(needs->cache, folder)) return NULL;
+    return fetch(needs, spec->artifacts, spec->n_artifacts, done, data);
 }
 
-void agent_artifacts_show(const struct agent *agent, Brood__ChildStatus *status)
+void artifact_needs_show(const struct artifact_needs *needs, Brood__ChildStatus *status)
 {
-    const struct need *need = need_of(agent, status->name);
+    const struct need *need = need_of(needs, status->name);
     if (need == NULL || !need->tried) return;
     MESSAGE_SET(status, fetched, need->fetch_index);
     status->fetch_trouble = need->trouble;
 }
 
-void agent_artifacts_close(struct agent *agent)
+struct artifact_needs *artifact_needs_open(uv_loop_t *loop, const struct agent_options *options,
+                                           const struct supervisor *supervisor,
+                                           const struct artifact_needs_hooks *hooks)
 {
-    if (agent->artifacts == NULL) return;
-    g_hash_table_unref(agent->artifacts->children);
-    artifact_cache_close(agent->artifacts->cache);
-    deadline_close(&agent->artifacts->timer);
+    struct artifact_needs *needs = g_new(struct artifact_needs, 1);
+    *needs = (struct artifact_needs){.loop = loop,
+                                     .options = options,
+                                     .supervisor = supervisor,
+                                     .hooks = *hooks,
+                                     .due_ms = NEVER};
+    needs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
+    deadline_open(&needs->timer, loop, on_timer, needs);
+    return needs;
+}
+
+void artifact_needs_close(struct artifact_needs *needs)
+{
+    g_hash_table_unref(needs->children);
+    if (needs->cache != NULL) artifact_cache_close(needs->cache);
+    deadline_close_and_free(&needs->timer);
 }

@@ -430,12 +430,6 @@ struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
     return checks;
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    struct deadline *timer = handle->data;
-    g_free(timer->data);
-}
-
 void child_checks_close(struct child_checks *checks)
 {
     if (checks == NULL) return;
@@ -445,5 +439,5 @@ void child_checks_close(struct child_checks *checks)
     port_owners_free(checks->owners);
     g_free(checks->address);
     g_free(checks->cgroup);
-    uv_close((uv_handle_t *)&checks->timer.timer, on_closed);
+    deadline_close_and_free(&checks->timer);
 }

@@ -1,6 +1,6 @@
-/* handoff.c — asks a child for its state, and gives one its state, over its channel. */
-#include "agent/agent_internal.h"
+#include "agent/messages/handoff.h"
 #include "base/clock.h"
+#include "base/deadline.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -8,8 +8,17 @@
 #define READ_STEP_LATE_MS 1000 /* once it has taken too long */
 #define GIVE_WITHIN_MS 5000    /* if the spec has no handoff_timeout_ms */
 
+struct handoffs {
+    struct channels *channels;
+    const struct supervisor *supervisor;
+    void (*feed)(const struct supervisor_event *event, void *data);
+    void *data;
+    GPtrArray *requests;   /* struct handoff_request */
+    struct deadline timer; /* at the earliest due_ms of these */
+};
+
 struct handoff_request {
-    struct agent *agent;
+    struct handoffs *handoffs;
     char *name;
     uint64_t epoch;
     uint32_t incarnation;
@@ -32,28 +41,28 @@ static void handoff_request_free(void *data)
     g_free(request);
 }
 
-static struct handoff_request *handoff_request_new(struct agent *agent,
+static struct handoff_request *handoff_request_new(struct handoffs *handoffs,
                                                    const struct supervisor_effect *effect,
                                                    bool gives, uint64_t index)
 {
     struct handoff_request *request = g_new0(struct handoff_request, 1);
-    *request = (struct handoff_request){.agent = agent,
+    *request = (struct handoff_request){.handoffs = handoffs,
                                         .name = g_strdup(effect->name),
                                         .epoch = effect->epoch,
                                         .incarnation = effect->incarnation,
                                         .index = index,
                                         .gives = gives,
                                         .due_ms = UINT64_MAX};
-    g_ptr_array_add(agent->handoff_requests, request);
+    g_ptr_array_add(handoffs->requests, request);
     return request;
 }
 
-static void wake_again(struct agent *agent)
+static void wake_again(struct handoffs *handoffs)
 {
     uint64_t due_ms = UINT64_MAX;
-    for (guint i = 0; i < agent->handoff_requests->len; i++)
-        due_ms = MIN(due_ms, ((struct handoff_request *)agent->handoff_requests->pdata[i])->due_ms);
-    deadline_set(&agent->handoff_timer, due_ms);
+    for (guint i = 0; i < handoffs->requests->len; i++)
+        due_ms = MIN(due_ms, ((struct handoff_request *)handoffs->requests->pdata[i])->due_ms);
+    deadline_set(&handoffs->timer, due_ms);
 }
 
 /* A refusal is handled by the timer: no event may be fed while effects are being carried out. */
@@ -63,7 +72,7 @@ static void begun(struct handoff_request *request, struct channel_call *call,
     request->call = call;
     request->begun = call != NULL ? CHANNEL_DONE : refusal;
     if (call == NULL) request->due_ms = clock_boot_ms();
-    wake_again(request->agent);
+    wake_again(request->handoffs);
 }
 
 static char *outcome_sentence(const struct handoff_request *request, enum channel_outcome outcome)
@@ -97,13 +106,14 @@ static void feed_answer(struct handoff_request *request, Brood__HandoffAnswer__K
     g_message("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", request->name,
               request->epoch, (int)kind, state != NULL ? strlen(state) : 0,
               reason != NULL ? reason : "");
-    agent_feed(request->agent,
-               &(struct supervisor_event){.kind = request->conflicts ? EVENT_CONFLICT_ANSWERED
-                                                                     : EVENT_HANDOFF_ANSWERED,
-                                          .name = request->name,
-                                          .epoch = request->epoch,
-                                          .incarnation = request->incarnation,
-                                          .answer = &answer});
+    request->handoffs->feed(&(struct supervisor_event){.kind = request->conflicts
+                                                                   ? EVENT_CONFLICT_ANSWERED
+                                                                   : EVENT_HANDOFF_ANSWERED,
+                                                       .name = request->name,
+                                                       .epoch = request->epoch,
+                                                       .incarnation = request->incarnation,
+                                                       .answer = &answer},
+                            request->handoffs->data);
 }
 
 static void answer_nothing(struct handoff_request *request, enum channel_outcome outcome)
@@ -134,13 +144,13 @@ static void on_answer(enum channel_outcome outcome, const struct channel_line *l
     request->due_ms = clock_boot_ms(); /* to be freed */
     if (outcome == CHANNEL_DONE) take_answer(request, line);
     else answer_nothing(request, outcome);
-    wake_again(request->agent);
+    wake_again(request->handoffs);
 }
 
-static void ask(struct agent *agent, const struct supervisor_effect *effect, const char *type,
+static void ask(struct handoffs *handoffs, const struct supervisor_effect *effect, const char *type,
                 uint64_t index, int64_t within_ms)
 {
-    struct handoff_request *request = handoff_request_new(agent, effect, false, index);
+    struct handoff_request *request = handoff_request_new(handoffs, effect, false, index);
     enum channel_outcome refusal;
     struct channel_order order = {.name = effect->name,
                                   .epoch = effect->epoch,
@@ -151,20 +161,20 @@ static void ask(struct agent *agent, const struct supervisor_effect *effect, con
     request->conflicts = index == 0;
     g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
               order.timeout_ms);
-    struct channel_call *call = channel_ask(agent->channels, &order, answers, &refusal);
+    struct channel_call *call = channel_ask(handoffs->channels, &order, answers, &refusal);
     begun(request, call, refusal);
 }
 
-void agent_handoff_ask(struct agent *agent, const struct supervisor_effect *effect)
+void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
-    ask(agent, effect, "begin_handoff", assignment->handoff, assignment->handoff_within_ms);
+    const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
+    ask(handoffs, effect, "begin_handoff", assignment->handoff, assignment->handoff_within_ms);
 }
 
-void agent_conflict_ask(struct agent *agent, const struct supervisor_effect *effect)
+void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
-    ask(agent, effect, "resolve_conflict", 0, assignment->spec->handoff_timeout_ms);
+    const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
+    ask(handoffs, effect, "resolve_conflict", 0, assignment->spec->handoff_timeout_ms);
 }
 
 /* ---------------------------------------------------------------- giving */
@@ -173,12 +183,13 @@ static void feed_given(struct handoff_request *request, const char *trouble)
 {
     g_message("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", request->name, request->epoch,
               trouble != NULL ? trouble : "");
-    agent_feed(request->agent, &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
-                                                          .name = request->name,
-                                                          .epoch = request->epoch,
-                                                          .incarnation = request->incarnation,
-                                                          .handoff_state_index = request->index,
-                                                          .trouble = trouble});
+    request->handoffs->feed(&(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
+                                                       .name = request->name,
+                                                       .epoch = request->epoch,
+                                                       .incarnation = request->incarnation,
+                                                       .handoff_state_index = request->index,
+                                                       .trouble = trouble},
+                            request->handoffs->data);
 }
 
 static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data);
@@ -186,7 +197,7 @@ static void on_written(enum channel_outcome outcome, const struct channel_line *
 static void send_state(struct handoff_request *request)
 {
     const Brood__Assignment *assignment =
-        supervisor_assignment(request->agent->supervisor, request->name);
+        supervisor_assignment(request->handoffs->supervisor, request->name);
     const Brood__HandoffState *waiting = assignment != NULL ? assignment->handoff_state : NULL;
     if (waiting == NULL || waiting->text == NULL || waiting->index != request->index) {
         request->over = true;
@@ -201,7 +212,7 @@ static void send_state(struct handoff_request *request)
                                   .timeout_ms = request->within_ms,
                                   .done = on_written,
                                   .data = request};
-    struct channel_call *call = channel_send(request->agent->channels, &order, &refusal);
+    struct channel_call *call = channel_send(request->handoffs->channels, &order, &refusal);
     begun(request, call, refusal);
 }
 
@@ -229,14 +240,14 @@ static void on_written(enum channel_outcome outcome, const struct channel_line *
     request->call = NULL;
     request->due_ms = clock_boot_ms();
     if (outcome != CHANNEL_DONE) not_written(request, outcome);
-    wake_again(request->agent);
+    wake_again(request->handoffs);
 }
 
 /* Bytes in the socket are lost with the process, so the state counts as given only once it is
  * read. */
 static void poll_read(struct handoff_request *request, uint64_t now_ms)
 {
-    enum channel_unread unread = channel_unread(request->agent->channels, request->name,
+    enum channel_unread unread = channel_unread(request->handoffs->channels, request->name,
                                                 request->epoch, request->incarnation);
     if (unread == CHANNEL_UNREAD_NONE) {
         request->over = true;
@@ -255,7 +266,7 @@ static void poll_read(struct handoff_request *request, uint64_t now_ms)
 static void retry_send(struct handoff_request *request)
 {
     bool again = request->limit_ms == 0;
-    if (channel_unread(request->agent->channels, request->name, request->epoch,
+    if (channel_unread(request->handoffs->channels, request->name, request->epoch,
                        request->incarnation) == CHANNEL_UNREAD_GONE &&
         again) {
         request->over = true;
@@ -267,11 +278,11 @@ static void retry_send(struct handoff_request *request)
     }
 }
 
-void agent_handoff_give(struct agent *agent, const struct supervisor_effect *effect)
+void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
-    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
+    const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
     struct handoff_request *request =
-        handoff_request_new(agent, effect, true, assignment->handoff_state->index);
+        handoff_request_new(handoffs, effect, true, assignment->handoff_state->index);
     int64_t within_ms = assignment->spec->handoff_timeout_ms;
     request->within_ms = within_ms > 0 ? (uint64_t)within_ms : GIVE_WITHIN_MS;
     request->limit_ms = clock_boot_ms() + request->within_ms;
@@ -290,28 +301,35 @@ static void advance(struct handoff_request *request, uint64_t now_ms)
     else if (refused) answer_nothing(request, request->begun);
 }
 
-static void on_handoff_timer(void *data)
+static void on_timer(void *data)
 {
-    struct agent *agent = data;
+    struct handoffs *handoffs = data;
     uint64_t now_ms = clock_boot_ms();
-    for (guint i = 0; i < agent->handoff_requests->len; i++) { /* it may grow meanwhile */
-        struct handoff_request *request = agent->handoff_requests->pdata[i];
+    for (guint i = 0; i < handoffs->requests->len; i++) { /* it may grow meanwhile */
+        struct handoff_request *request = handoffs->requests->pdata[i];
         if (request->due_ms <= now_ms) advance(request, now_ms);
     }
-    for (guint i = agent->handoff_requests->len; i > 0; i--)
-        if (((struct handoff_request *)agent->handoff_requests->pdata[i - 1])->over)
-            g_ptr_array_remove_index(agent->handoff_requests, i - 1);
-    wake_again(agent);
+    for (guint i = handoffs->requests->len; i > 0; i--)
+        if (((struct handoff_request *)handoffs->requests->pdata[i - 1])->over)
+            g_ptr_array_remove_index(handoffs->requests, i - 1);
+    wake_again(handoffs);
 }
 
-void agent_handoff_open(struct agent *agent)
+struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
+                               const struct supervisor *supervisor,
+                               void (*feed)(const struct supervisor_event *event, void *data),
+                               void *data)
 {
-    agent->handoff_requests = g_ptr_array_new_with_free_func(handoff_request_free);
-    deadline_open(&agent->handoff_timer, &agent->loop, on_handoff_timer, agent);
+    struct handoffs *handoffs = g_new(struct handoffs, 1);
+    *handoffs = (struct handoffs){
+        .channels = channels, .supervisor = supervisor, .feed = feed, .data = data};
+    handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
+    deadline_open(&handoffs->timer, loop, on_timer, handoffs);
+    return handoffs;
 }
 
-void agent_handoff_close(struct agent *agent)
+void handoffs_close(struct handoffs *handoffs)
 {
-    g_clear_pointer(&agent->handoff_requests, g_ptr_array_unref);
-    deadline_close(&agent->handoff_timer);
+    g_ptr_array_unref(handoffs->requests);
+    deadline_close_and_free(&handoffs->timer);
 }

@@ -1,5 +1,4 @@
 #include "agent/store/agent_identity.h"
-#include "agent/store/store.h"
 #include "base/fail_errno.h"
 #include "base/random.h"
 #include "base/small_file.h"
@@ -104,7 +103,7 @@ static bool open_instance(struct identity *identity, const char *directory, GErr
         g_string_append_printf(kept, "\n%s", lines[i]);
     }
     g_string_append_c(kept, '\n');
-    return store_write_file(path, kept->str, kept->len, error);
+    return small_file_replace(path, kept->str, kept->len, error);
 }
 
 bool identity_open(struct identity *identity, const char *directory, GError **error)

@@ -1,9 +1,9 @@
 #include "agent/store/record_file.h"
-#include "agent/store/store.h"
 #include "base/compare.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/hash.h"
+#include "base/small_file.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -151,7 +151,7 @@ static void compact_if_due(struct record_file *file)
     if (old <= file->old_max || old <= file->live) return;
     file->old_max = old + OLD_BYTES_MAX;
     g_autofree uint8_t *text = read_live(file, NULL);
-    if (text == NULL || !store_write_file(file->path, text, file->live, NULL)) return;
+    if (text == NULL || !small_file_replace(file->path, text, file->live, NULL)) return;
     close(file->fd);
     file->fd = -1;
     scan(file, text, file->live);

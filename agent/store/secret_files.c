@@ -1,7 +1,7 @@
 #include "agent/store/secret_files.h"
-#include "agent/store/store.h"
 #include "base/fail_errno.h"
 #include "base/message.h"
+#include "base/small_file.h"
 #include "model/auth/secrets.h"
 #include <errno.h>
 #include <string.h>
@@ -71,7 +71,7 @@ static bool write_file(struct secret_files *files, Brood__ChildSpec *spec, uint6
     g_autofree char *path = path_of(files, spec->name);
     if (mkdir(files->directory, 0700) != 0 && errno != EEXIST)
         return fail_errno(error, "make directory", files->directory);
-    if (!store_write_file(path, bytes, size, error)) return false;
+    if (!small_file_replace(path, bytes, size, error)) return false;
     g_hash_table_insert(files->epochs, g_strdup(spec->name), g_memdup2(&epoch, sizeof epoch));
     return true;
 }

@@ -47,19 +47,6 @@ struct store {
     GError *error;
 };
 
-bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)
-{
-    g_autofree char *new_path = g_strconcat(path, ".new", NULL);
-    int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0) return fail_errno(error, "create", new_path);
-    errno = ENOSPC; /* what a short write means */
-    bool written = write(fd, bytes, size) == (ssize_t)size || fail_errno(error, "write", new_path);
-    if (close(fd) != 0 && written) written = fail_errno(error, "write", new_path);
-    if (written && rename(new_path, path) != 0) written = fail_errno(error, "rename to", path);
-    if (!written) unlink(new_path); /* on a full disk each byte counts */
-    return written;
-}
-
 /* The children and the lease of another agent must not be adopted. */
 static bool remove_foreign(const char *directory, GError **error)
 {
@@ -128,7 +115,7 @@ bool store_claim(struct store *store, const char *pid_file, GError **error)
 {
     g_autofree char *text = g_strdup_printf("%d\n", (int)getpid());
     store->pid_file = g_strdup(pid_file);
-    return store_write_file(pid_file, text, strlen(text), error);
+    return small_file_replace(pid_file, text, strlen(text), error);
 }
 
 static bool check_claim(const struct store *store, GError **error)
@@ -192,7 +179,7 @@ static void write_records(struct store *store, struct write *write, GError **err
 static void carry_out(struct store *store, struct write *write, GError **error)
 {
     switch (write->kind) {
-    case WRITE_FILE: store_write_file(write->name, write->bytes, write->size, error); break;
+    case WRITE_FILE: small_file_replace(write->name, write->bytes, write->size, error); break;
     case WRITE_RECORD: write_record(store, write, error); break;
     case WRITE_RECORDS: write_records(store, write, error); break;
     case WRITE_END: write_end(store->records, write, error); break;

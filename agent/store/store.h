@@ -60,7 +60,4 @@ bool store_save_servers(struct store *store, const char *given, const char *serv
                         GError **error);
 char *store_read_servers(const struct store *store, const char *given);
 
-/* Replaces a file by rename, without the fsync of g_file_set_contents. Blocks; any thread. */
-bool store_write_file(const char *path, const void *bytes, size_t size, GError **error);
-
 #endif

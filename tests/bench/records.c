@@ -1,7 +1,7 @@
 /* records DIRECTORY — the cost of saving a child's record in the agent's record file, and in a file
  * of its own. DIRECTORY must exist; the files stay in it. */
 #include "agent/store/record_file.h"
-#include "agent/store/store.h"
+#include "base/small_file.h"
 #include <stdio.h>
 #include <unistd.h>
 
@@ -18,7 +18,7 @@ static bool append(const char *name, GError **error)
 
 static bool replace(const char *name, GError **error)
 {
-    return store_write_file(name, record, sizeof record, error);
+    return small_file_replace(name, record, sizeof record, error);
 }
 
 static bool replace_with_glib(const char *name, GError **error)

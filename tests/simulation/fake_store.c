@@ -180,12 +180,3 @@ bool store_claim(struct store *store, const char *pid_file, GError **error)
     (void)error;
     return true;
 }
-
-bool store_write_file(const char *path, const void *bytes, size_t size, GError **error)
-{
-    (void)path;
-    (void)bytes;
-    (void)size;
-    (void)error;
-    return true;
-}

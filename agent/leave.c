@@ -1,0 +1,71 @@
+/* leave.c — a node's clean leave: stop all children, erase the stored lease, report to the servers,
+ * and let the warden exit. */
+#include "agent/agent_internal.h"
+#include "base/clock.h"
+
+#define REPORT_MS 3000 /* for the last report to reach a server */
+#define FLUSH_MS 50    /* for the last message to reach the warden */
+
+static void finish(struct agent *agent)
+{
+    g_autoptr(GError) error = NULL;
+    if (agent->finished) return;
+    agent->finished = true;
+    if (!warden_link_shutdown(agent->link, &error)) g_warning("shutdown: %s", error->message);
+    deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
+}
+
+void agent_on_left(bool told, void *data)
+{
+    struct agent *agent = data;
+    g_message("left node=%s reported=%d", agent->options->name, told);
+    finish(agent);
+}
+
+void agent_leave_check(struct agent *agent)
+{
+    if (!agent->ready || agent->finished || agent->telling ||
+        supervisor_any_alive(agent->supervisor))
+        return;
+    agent->telling = true;
+    deadline_set(&agent->leave_limit, UINT64_MAX);
+    /* Erase the stored lease first, or the next agent could start children that run elsewhere by
+     * then. If that fails, do not report the leave: the children move when the lease ends. */
+    struct store_lease none = {.lease_ms = agent->lease.lease_ms,
+                               .kill_budget_ms = agent->lease.kill_budget_ms};
+    g_autoptr(GError) error = NULL;
+    if (!store_save_lease(agent->store, &none, &error)) {
+        g_warning("the leave is not told: %s", error->message);
+        agent_on_left(false, agent);
+        return;
+    }
+    agent_report_all(agent);
+    session_leave(agent->session, REPORT_MS);
+}
+
+void agent_leave(struct agent *agent)
+{
+    if (agent->leaving) return;
+    agent->leaving = true;
+    agent->restarting = false;
+    deadline_set(&agent->exit_soon, UINT64_MAX);
+    g_message("leaving node=%s children=%zu", agent->options->name,
+              supervisor_count(agent->supervisor));
+    if (agent->ready) agent_leave_begin(agent);
+}
+
+void agent_leave_begin(struct agent *agent)
+{
+    session_hold(agent->session);
+    deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
+    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE,
+                                                 .limit_ms = agent->options->stop_within_ms});
+    agent_leave_check(agent);
+}
+
+void agent_on_leave_limit(void *data)
+{
+    struct agent *agent = data;
+    g_warning("some children do not stop: the warden kills them");
+    finish(agent);
+}

@@ -1,0 +1,27 @@
+/* handoff.h — requests a child's state, and delivers a state to a child, over its channel. The
+ * results reach the supervisor later, as events. Loop thread only. */
+#ifndef BROOD_AGENT_MESSAGES_HANDOFF_H
+#define BROOD_AGENT_MESSAGES_HANDOFF_H
+
+#include "agent/decide/supervisor/supervisor.h"
+#include "agent/messages/channel.h"
+#include <uv.h>
+
+struct handoffs;
+/* Borrows `channels` and `supervisor`, from which it reads the assignments. `feed` receives the
+ * results. It is called from the loop, never from one of these functions. */
+struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
+                               const struct supervisor *supervisor,
+                               void (*feed)(const struct supervisor_event *event, void *data),
+                               void *data);
+/* Cancels all requests; call it before channels_close. Freed by the loop's next turn. */
+void handoffs_close(struct handoffs *handoffs);
+
+/* Carries out EFFECT_HANDOFF_ASK. */
+void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
+/* Carries out EFFECT_CONFLICT_ASK. */
+void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect);
+/* Carries out EFFECT_HANDOFF_GIVE. Retries for as long as the process lives. */
+void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
+
+#endif
