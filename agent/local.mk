@@ -17,7 +17,6 @@ agent_libagent_a_SOURCES = \
 	agent/artifacts/needs.c agent/artifacts/needs.h \
 	agent/artifacts/tree.c agent/artifacts/tree.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
-	agent/checks/check_order.c agent/checks/check_order.h \
 	agent/checks/checks.c agent/checks/checks.h \
 	agent/checks/listener.c agent/checks/listener.h \
 	agent/checks/notify_socket.c agent/checks/notify_socket.h \
@@ -28,7 +27,6 @@ agent_libagent_a_SOURCES = \
 	agent/decide/exit_reason.c agent/decide/exit_reason.h \
 	agent/decide/last_words.c agent/decide/last_words.h \
 	agent/decide/lease.c agent/decide/lease.h \
-	agent/decide/pulse.c agent/decide/pulse.h \
 	agent/decide/reports.c agent/decide/reports.h \
 	agent/decide/restart_policy.c agent/decide/restart_policy.h \
 	agent/decide/secret_mask.c agent/decide/secret_mask.h \
@@ -61,11 +59,9 @@ agent_libagent_a_SOURCES = \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \
 	agent/start/account.c agent/start/account.h \
-	agent/start/data_directory.c agent/start/data_directory.h \
 	agent/start/launch.c agent/start/launch.h \
 	agent/start/port_owner.c agent/start/port_owner.h \
 	agent/start/runner_order.c agent/start/runner_order.h \
-	agent/start/start_diagnosis.c agent/start/start_diagnosis.h \
 	agent/store/agent_identity.c agent/store/agent_identity.h \
 	agent/store/record_file.c agent/store/record_file.h \
 	agent/store/secret_files.c agent/store/secret_files.h \

@@ -1,7 +1,6 @@
 /* warden_events.c — turns the warden's messages into events for the supervisor, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
-#include "agent/start/start_diagnosis.h"
 #include "base/clock.h"
 #include "model/spec/spec.h"
 #include <errno.h>
@@ -115,7 +114,7 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     if (agent->leaving) agent_leave_check(agent);
 }
 
-/* `missing`: the result of interpreter_missing, or NULL. */
+/* `missing`: the result of launch_find_missing_interpreter, or NULL. */
 static void feed_not_started(struct agent *agent, const struct warden_not_started *message,
                              const char *missing)
 {
@@ -133,7 +132,7 @@ static void feed_not_started(struct agent *agent, const struct warden_not_starte
             "brood-runner, which belongs beside brood-warden, cannot be executed: %s",
             g_strerror(message->error));
     if (message->step == WARDEN_STEP_LIMITS) {
-        g_autofree char *refused = refused_limit(spec->limits);
+        g_autofree char *refused = launch_find_refused_limit(spec->limits);
         if (refused != NULL)
             event.failure = start_failure_of(event.failure.class, false, "%s", refused);
     }
@@ -152,7 +151,7 @@ struct search {
 static void search_interpreter(uv_work_t *work)
 {
     struct search *search = work->data;
-    search->missing = interpreter_missing(search->command);
+    search->missing = launch_find_missing_interpreter(search->command);
 }
 
 static void on_searched(uv_work_t *work, int status)

@@ -10,7 +10,8 @@
  *   (protocol.h, dispatch.c, link.c).
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
  * child has ended when its cgroup is empty (process.c).
- * - It holds the children's pipes and sockets, and passes copies to each new agent (output.c).
+ * - It holds the children's pipes and sockets, and passes copies to each new agent
+ * (output_drain.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
  * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
  *
@@ -35,7 +36,6 @@
 #include "warden/start.h"
 #include "warden/stop.h"
 #include "warden/warden_log.h"
-#include "warden/watchdog.h"
 #include "warden/worker.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -50,6 +50,7 @@
 
 #define LEASE_DEFAULT_MS 10000
 #define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
+#define WATCHDOG_FEED_MS 1000
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
 
 enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_LOCKED = 3 };
@@ -68,6 +69,57 @@ static struct {
     bool childless;    /* no process was live at the last deadline */
     uint64_t leave_ms; /* the next deadline of the leave, or NEVER_MS */
 } warden = {.signals = -1, .leave_ms = NEVER_MS};
+
+/* ---- the machine's watchdog ---- */
+
+/* The device of --watchdog resets the machine when it is not fed, which ends even a process that no
+ * signal reaches. It is not fed while this loop hangs, or while a process outlives its lease. */
+static struct {
+    int device; /* -1: there is none */
+    uint64_t next_ms;
+    bool starved;
+} watchdog = {.device = -1};
+
+/* Opens the device, which begins to count. False: `errno` says why. */
+static bool watchdog_open(const char *device)
+{
+    watchdog.device = open(device, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
+    if (watchdog.device < 0) return false;
+    loop_wake_at(clock_boot_ms());
+    return true;
+}
+
+/* Any byte but V, the magic close character. */
+static void watchdog_feed(void)
+{
+    if (write(watchdog.device, "", 1) != 1) log_warning("feed the watchdog: %s", log_why(errno));
+}
+
+/* Feeds it when it is time, unless there is something `unkillable`. Does nothing without a device.
+ */
+static void watchdog_on_tick(uint64_t now_ms, bool unkillable)
+{
+    if (watchdog.device < 0) return;
+    if (unkillable != watchdog.starved) {
+        log_error(unkillable ? "the watchdog is not fed any more: it will reset the machine"
+                             : "the watchdog is fed again");
+    }
+    watchdog.starved = unkillable;
+    if (now_ms >= watchdog.next_ms) {
+        watchdog.next_ms = now_ms + WATCHDOG_FEED_MS;
+        if (!unkillable) watchdog_feed();
+    }
+    loop_wake_at(watchdog.next_ms);
+}
+
+/* A clean leave: the device is told not to count any more. */
+static void watchdog_close(void)
+{
+    if (watchdog.device < 0) return;
+    if (write(watchdog.device, "V", 1) != 1) log_warning("stop the watchdog: %s", log_why(errno));
+    close(watchdog.device);
+    watchdog.device = -1;
+}
 
 /* ---- leaving ---- */
 

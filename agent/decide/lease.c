@@ -1,4 +1,7 @@
 #include "agent/decide/lease.h"
+#include "model/limits.h"
+
+#define PINGS_MIN 5
 
 void lease_configure(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
                      uint64_t kill_budget_ms)
@@ -80,4 +83,23 @@ bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_
     uint64_t stopping = lease->lease_ms / 10 + lease->lease_ms / 4;
     if (ends_with_lease && stopping > margin) margin = stopping;
     return lease->end_ms > now_ms && lease->end_ms - now_ms > margin;
+}
+
+uint64_t pulse_ping(struct pulse *pulse, uint64_t now_ms)
+{
+    if (pulse->pinged_ms == 0) pulse->pinged_ms = now_ms;
+    pulse->pings += 1;
+    return now_ms - pulse->pinged_ms;
+}
+
+void pulse_pong(struct pulse *pulse)
+{
+    pulse->pinged_ms = 0;
+    pulse->pings = 0;
+}
+
+bool pulse_has_stopped(const struct pulse *pulse, uint64_t now_ms)
+{
+    return pulse->pinged_ms != 0 && pulse->pings > PINGS_MIN &&
+           now_ms - pulse->pinged_ms >= LIMIT_AGENT_HANGS_MS;
 }

@@ -48,4 +48,16 @@ uint64_t lease_renew_at_ms(const struct lease *lease);
  * may be stopping such processes. */
 bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease);
 
+/* Detects a stalled event loop: the thread that renews the lease pings it, and it responds when it
+ * runs. */
+struct pulse {
+    uint64_t pinged_ms; /* the oldest unanswered ping; 0: none */
+    unsigned pings;     /* how many there are */
+};
+/* Counts a ping. Returns how long the loop has not answered. */
+uint64_t pulse_ping(struct pulse *pulse, uint64_t now_ms);
+void pulse_pong(struct pulse *pulse);
+/* Does the loop hang? That takes several unanswered pings, since time also passes in a suspend. */
+bool pulse_has_stopped(const struct pulse *pulse, uint64_t now_ms);
+
 #endif

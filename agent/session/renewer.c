@@ -1,5 +1,4 @@
 #include "agent/session/renewer.h"
-#include "agent/decide/pulse.h"
 #include "agent/loop_thread.h"
 #include "agent/session/request_slot.h"
 #include "agent/session/waits.h"
@@ -82,7 +81,7 @@ static void on_notified(uv_async_t *async)
     g_mutex_lock(&renewer->mutex);
     struct result result = renewer->result;
     renewer->result = (struct result){.session = 0};
-    pulse_answer(&renewer->pulse);
+    pulse_pong(&renewer->pulse);
     g_mutex_unlock(&renewer->mutex);
     if (!renewer->closed && result.session != 0 && result.session == renewer->begun) {
         if (result.grant != NULL)
@@ -169,7 +168,7 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
 {
     uint64_t now_ms = clock_boot_ms();
     g_mutex_lock(&renewer->mutex);
-    uint64_t silent_ms = pulse_ask(&renewer->pulse, now_ms);
+    uint64_t silent_ms = pulse_ping(&renewer->pulse, now_ms);
     bool has_stopped = pulse_has_stopped(&renewer->pulse, now_ms);
     g_mutex_unlock(&renewer->mutex);
     uv_async_send(&renewer->notified);

@@ -2,7 +2,7 @@
  *
  * It has its own thread and its own socket to the warden, so the lease never waits for a disk, a
  * name service or a log. Its owner is the agent's main loop. While that is stalled, renewals go on
- * and report the stall (pulse.h) and its cause (waits.h). */
+ * and report the stall (lease.h) and its cause (waits.h). */
 #ifndef BROOD_AGENT_SESSION_RENEWER_H
 #define BROOD_AGENT_SESSION_RENEWER_H
 

@@ -3,19 +3,24 @@
 #include "agent/decide/environment.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/start/account.h"
-#include "agent/start/data_directory.h"
 #include "agent/start/port_owner.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/spec/artifact.h"
 #include "model/spec/signals.h"
 #include "model/spec/spec.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Below the range from which the kernel takes ports for outgoing connections. */
 #define PORT_FIRST 20000u
 #define PORT_COUNT 12000u
+#define BAD_DIRECTORY BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY
 
 struct launch {
     char *node, *data_dir;
@@ -167,6 +172,73 @@ char *launch_name_notify_socket(void)
                            g_random_int(), g_random_int());
 }
 
+/* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */
+
+static bool fail_directory(const char *path, struct start_failure *failure)
+{
+    *failure =
+        start_failure_of(BAD_DIRECTORY, true, "data directory '%s': %s", path, g_strerror(errno));
+    return false;
+}
+
+/* A child that starts as root may give its directory away itself, as many databases do. So a mark
+ * tells which ones the agent has given away. No child's name begins with a dot. */
+static char *mark_of(const char *path)
+{
+    g_autofree char *parent = g_path_get_dirname(path), *name = g_path_get_basename(path);
+    return g_build_filename(parent, ".given", name, NULL);
+}
+
+/* The directory outlives its child, and any token can take a free name. So this fails if it has the
+ * files of another user than that of `start`, who could read them or be misled by them. */
+static bool data_directory_claim(const char *path, const struct warden_start *start,
+                                 struct start_failure *failure)
+{
+    if (geteuid() != 0) return true; /* all children have the agent's user */
+    uid_t user = start->set_user ? start->uid : 0;
+    g_autofree char *mark = mark_of(path);
+    bool gives = user != 0, was_given = access(mark, F_OK) == 0;
+    struct stat status;
+    bool foreign = (gives || was_given) && stat(path, &status) == 0 && status.st_uid != user;
+    if (foreign && rmdir(path) != 0) {
+        *failure = start_failure_of(BAD_DIRECTORY, true,
+                                    "data directory '%s' has files of another user (uid %u): "
+                                    "remove it, or chown it to uid %u",
+                                    path, status.st_uid, user);
+        return false;
+    }
+    if (gives == was_given) return true;
+    return (gives ? g_mkdir_with_parents(mark, 0711) : rmdir(mark)) == 0 ||
+           fail_directory(path, failure);
+}
+
+static bool make_with_parents(const char *path)
+{
+    if (mkdir(path, 0700) == 0) return true;
+    if (errno != ENOENT) return false;
+    g_autofree char *parent = g_path_get_dirname(path);
+    return g_mkdir_with_parents(parent, 0711) == 0 && mkdir(path, 0700) == 0;
+}
+
+/* Makes the directory if it is missing, and gives it to the user of `start`. */
+static bool data_directory_make(const char *path, const struct warden_start *start,
+                                struct start_failure *failure)
+{
+    struct stat status;
+    /* stat first: mkdir can block on a frozen disk even if the directory exists. */
+    bool there = stat(path, &status) == 0;
+    if (!there && make_with_parents(path) && !start->set_user) return true;
+    there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
+    bool is_own = there && status.st_uid == start->uid && status.st_gid == start->gid;
+    if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
+        return fail_directory(path, failure);
+    if (there) return true;
+    *failure = start_failure_of(BAD_DIRECTORY, true, "data directory '%s' cannot be made", path);
+    return false;
+}
+
+/* ---------------------------------------------------------------- the launch order */
+
 static void take_account(struct warden_start *start, const struct account *account)
 {
     start->set_user = 1;
@@ -297,4 +369,63 @@ void launch_order_clear(struct launch_order *order)
     g_strfreev(order->variables);
     g_free(order->directory);
     *order = (struct launch_order){.arguments = NULL};
+}
+
+/* ---------------------------------------------------------------- why a start has failed */
+
+/* A spec chooses the path, and the agent may be root. To open a device, or to read from a pipe or
+ * from the empty-looking files of /proc, has effects. */
+static int open_plain_file(const char *path)
+{
+    struct stat status;
+    int place = open(path, O_PATH | O_CLOEXEC);
+    if (place < 0) return -1;
+    g_autofree char *same = g_strdup_printf("/proc/self/fd/%d", place);
+    bool plain = fstat(place, &status) == 0 && S_ISREG(status.st_mode) && status.st_size > 0;
+    int file = plain ? open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    close(place);
+    return file;
+}
+
+char *launch_find_missing_interpreter(const char *command)
+{
+    char head[256];
+    int fd = open_plain_file(command);
+    if (fd < 0) return NULL;
+    ssize_t size = read(fd, head, sizeof head - 1);
+    close(fd);
+    if (size < 4) return NULL;
+    head[size] = '\0';
+    if (memcmp(head, "\177ELF", 4) == 0)
+        return g_strdup("needs a loader of programs of its kind, which does not exist");
+    if (head[0] != '#' || head[1] != '!') return NULL;
+    char *name = head + 2 + strspn(head + 2, " \t");
+    name[strcspn(name, " \t\n")] = '\0';
+    if (name[0] == '\0' || access(name, F_OK) == 0) return NULL;
+    char *end = name + strlen(name) - 1;
+    if (*end == '\r') { /* to the kernel that is a part of the name */
+        *end = '\0';
+        return g_strdup_printf("has lines that end as on Windows (CR LF): its interpreter would be "
+                               "'%.128s\\r', which does not exist",
+                               name);
+    }
+    return g_strdup_printf("needs the interpreter '%.128s', which does not exist", name);
+}
+
+char *launch_find_refused_limit(const Brood__Limits *limits)
+{
+    struct rlimit own; /* the warden's too */
+    g_autofree char *text = NULL;
+    if (limits == NULL || !limits->has_nofile) return NULL;
+    if (g_file_get_contents("/proc/sys/fs/nr_open", &text, NULL, NULL)) {
+        uint64_t most = g_ascii_strtoull(text, NULL, 10);
+        if (limits->nofile > most)
+            return g_strdup_printf("limits.nofile is %" PRIu64 ", and this node allows %" PRIu64
+                                   " at most (fs.nr_open)",
+                                   limits->nofile, most);
+    }
+    if (getrlimit(RLIMIT_NOFILE, &own) != 0 || limits->nofile <= own.rlim_max) return NULL;
+    return g_strdup_printf("limits.nofile is %" PRIu64 ", and this node's agent may give %" PRIu64
+                           " at most (its own hard limit: ulimit -Hn)",
+                           limits->nofile, (uint64_t)own.rlim_max);
 }

@@ -1,5 +1,4 @@
 #include "agent/decide/lease.h"
-#include "agent/decide/pulse.h"
 #include "tests/unit/agent/suites.h"
 
 static struct lease configured(void)
@@ -86,24 +85,24 @@ END_TEST
 
 START_TEST(a_loop_that_does_not_answer_for_a_minute_has_stopped)
 {
-    struct pulse pulse = {.asked_ms = 0};
-    ck_assert_uint_eq(pulse_ask(&pulse, 1000), 0);
-    pulse_answer(&pulse);
+    struct pulse pulse = {.pinged_ms = 0};
+    ck_assert_uint_eq(pulse_ping(&pulse, 1000), 0);
+    pulse_pong(&pulse);
     for (uint64_t now_ms = 3000; now_ms < 63000; now_ms += 2000) {
-        ck_assert_uint_eq(pulse_ask(&pulse, now_ms), now_ms - 3000);
+        ck_assert_uint_eq(pulse_ping(&pulse, now_ms), now_ms - 3000);
         ck_assert(!pulse_has_stopped(&pulse, now_ms));
     }
     ck_assert(pulse_has_stopped(&pulse, 63000));
-    pulse_answer(&pulse);
+    pulse_pong(&pulse);
     ck_assert(!pulse_has_stopped(&pulse, 63000));
 }
 END_TEST
 
 START_TEST(a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped)
 {
-    struct pulse pulse = {.asked_ms = 0};
-    pulse_ask(&pulse, 1000);
-    ck_assert_uint_eq(pulse_ask(&pulse, 1000000), 999000);
+    struct pulse pulse = {.pinged_ms = 0};
+    pulse_ping(&pulse, 1000);
+    ck_assert_uint_eq(pulse_ping(&pulse, 1000000), 999000);
     ck_assert(!pulse_has_stopped(&pulse, 1000000));
 }
 END_TEST

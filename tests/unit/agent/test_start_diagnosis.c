@@ -1,5 +1,5 @@
 #include "agent/decide/start_failure.h"
-#include "agent/start/start_diagnosis.h"
+#include "agent/start/launch.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <glib/gstdio.h>
@@ -11,18 +11,18 @@ START_TEST(a_script_whose_interpreter_is_missing_says_so)
     int fd = g_file_open_tmp("brood-script-XXXXXX", &path, NULL);
     ck_assert_int_ge(fd, 0);
     close(fd);
-    ck_assert_ptr_null(interpreter_missing(path)); /* it is empty */
+    ck_assert_ptr_null(launch_find_missing_interpreter(path)); /* it is empty */
     ck_assert(g_file_set_contents(path, "#! /no/such/python -u\nx\n", -1, NULL));
-    g_autofree char *missing = interpreter_missing(path);
+    g_autofree char *missing = launch_find_missing_interpreter(path);
     ck_assert_str_eq(missing, "needs the interpreter '/no/such/python', which does not exist");
     ck_assert(g_file_set_contents(path, "#!/bin/sh\r\nx\r\n", -1, NULL));
-    g_autofree char *of_windows = interpreter_missing(path);
+    g_autofree char *of_windows = launch_find_missing_interpreter(path);
     ck_assert_str_eq(of_windows, "has lines that end as on Windows (CR LF): its interpreter would "
                                  "be '/bin/sh\\r', which does not exist");
     ck_assert(g_file_set_contents(path, "#!/bin/sh\nx\n", -1, NULL));
-    ck_assert_ptr_null(interpreter_missing(path));
+    ck_assert_ptr_null(launch_find_missing_interpreter(path));
     g_unlink(path);
-    ck_assert_ptr_null(interpreter_missing(path));
+    ck_assert_ptr_null(launch_find_missing_interpreter(path));
 }
 END_TEST
 
@@ -34,7 +34,7 @@ START_TEST(a_command_cannot_make_the_agent_read_from_its_pipes)
     ck_assert_int_eq(write(ends[1], text, sizeof text), sizeof text);
     close(ends[1]);
     g_autofree char *path = g_strdup_printf("/proc/self/fd/%d", ends[0]);
-    ck_assert_ptr_null(interpreter_missing(path));
+    ck_assert_ptr_null(launch_find_missing_interpreter(path));
     ck_assert_int_eq(read(ends[0], text, sizeof text), sizeof text);
     close(ends[0]);
 }
@@ -43,13 +43,13 @@ END_TEST
 START_TEST(a_limit_that_the_node_does_not_allow_is_named_with_what_it_does)
 {
     Brood__Limits limits = BROOD__LIMITS__INIT;
-    ck_assert_ptr_null(refused_limit(NULL));
-    ck_assert_ptr_null(refused_limit(&limits));
+    ck_assert_ptr_null(launch_find_refused_limit(NULL));
+    ck_assert_ptr_null(launch_find_refused_limit(&limits));
     limits.has_nofile = TRUE;
     limits.nofile = 16;
-    ck_assert_ptr_null(refused_limit(&limits));
+    ck_assert_ptr_null(launch_find_refused_limit(&limits));
     limits.nofile = UINT64_MAX - 1;
-    g_autofree char *refused = refused_limit(&limits);
+    g_autofree char *refused = launch_find_refused_limit(&limits);
     ck_assert(g_str_has_prefix(refused, "limits.nofile is 18446744073709551614, and this node "));
 }
 END_TEST
