@@ -14,7 +14,6 @@ void setting_open(struct setting *setting, const Brood__RunnerOrder *order)
         g_auto(GStrv) pair = g_strsplit(order->variables[i], "=", 2);
         g_hash_table_replace(setting->variables, g_strdup(pair[0]), g_strdup(pair[1]));
     }
-    directories_export(setting);
 }
 
 /* To stdout, because the last line on stderr is taken for the reason of a crash. */

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -13,7 +12,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define EXIT_NOT_EXECUTED 127
 #define PIPE_BYTES 65536
 
 static const struct task no_task = {.pidfd = -1, .outcome = -1};
@@ -63,7 +61,7 @@ static _Noreturn void run(struct runner *runner, const Brood__Hook *hook, pid_t 
         setting_execute(&runner->setting, hook, parent, runner->main.pid);
     ssize_t ignored = write(outcome, &failure, sizeof failure);
     (void)ignored; /* the exit code tells too */
-    _exit(EXIT_NOT_EXECUTED);
+    _exit(RUNNER_EXIT_NOT_EXECUTED);
 }
 
 void runner_spawn(struct runner *runner, const Brood__Hook *hook)
@@ -131,6 +129,7 @@ static void read_signals(struct runner *runner)
 {
     struct signalfd_siginfo info;
     while (read(runner->signals, &info, sizeof info) == sizeof info) {
+        if (info.ssi_signo == SIGTERM && runner->setting.order->has_check_of) runner->kill = true;
         int request = (int)info.ssi_signo - SIGRTMIN;
         if (request >= 0 && request < RUNNER_REQUESTS && info.ssi_code == SI_QUEUE &&
             (pid_t)info.ssi_pid == getppid())
@@ -182,7 +181,7 @@ bool runner_wait(struct runner *runner, uint64_t until_ms)
 /* ---------------------------------------------------------------- opening */
 
 /* The warden holds this socket, so reports wait in it while there is no agent. */
-static bool connect_to_agent(struct runner *runner)
+bool runner_connect(struct runner *runner)
 {
     const char *name = g_getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -201,6 +200,7 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
     *runner =
         (struct runner){.main = no_task, .hook = no_task, .report = BROOD__RUNNER_REPORT__INIT};
     setting_open(&runner->setting, order);
+    directories_export(&runner->setting);
     if (order->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);
     runner->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     if (runner->signals < 0 || pipe2(runner->hook_errors, O_CLOEXEC) != 0 ||
@@ -211,5 +211,5 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
     const int pipes[] = {STDOUT_FILENO, STDERR_FILENO, runner->hook_errors[1]};
     for (size_t i = 0; order->has_uid && i < G_N_ELEMENTS(pipes); i++)
         if (fchown(pipes[i], order->uid, order->gid) != 0 && errno != EPERM) return false;
-    return prctl(PR_SET_CHILD_SUBREAPER, 1) == 0 && connect_to_agent(runner);
+    return true;
 }

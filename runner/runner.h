@@ -1,6 +1,6 @@
 /* runner.h — a runner's processes, the warden's requests, and the report to the agent. runner_wait
- * keeps them up to date, so that main.c can tell a child's life from top to bottom. One thread; all
- * lasts as long as the process. */
+ * keeps them up to date, so that runner_main.c can tell a child's life from top to bottom. One
+ * thread; all lasts as long as the process. */
 #ifndef BROOD_RUNNER_RUNNER_H
 #define BROOD_RUNNER_RUNNER_H
 
@@ -8,6 +8,7 @@
 #include "runner/exec_context.h"
 
 #define RUNNER_FOR_EVER UINT64_MAX
+#define RUNNER_EXIT_NOT_EXECUTED 127 /* as a shell reports it */
 
 /* A process that the runner waits for. */
 struct task {
@@ -34,8 +35,10 @@ struct runner {
     int signals, socket, hook_errors[2];
 };
 
-/* False with errno. */
+/* Blocks all signals. False with errno. */
 bool runner_open(struct runner *runner, const Brood__RunnerOrder *order);
+/* Connects to NOTIFY_SOCKET, for runner_report. False with errno. */
+bool runner_connect(struct runner *runner);
 /* Waits until anything happens. False if `until_ms` (CLOCK_BOOTTIME) had passed already. */
 bool runner_wait(struct runner *runner, uint64_t until_ms);
 /* Sends the report, now or once the socket has room. Never blocks. */

@@ -2,7 +2,10 @@
  * sandbox, hooks, the program, reloads, the stop. Then it exits as the program did.
  *
  * The warden starts it in the child's cgroup, so the fence and "never two" cover all of that, and
- * whatever blocks here delays this child alone. See docs/decisions/0018-runner.md. */
+ * whatever blocks here delays this child alone. See docs/decisions/0018-runner.md.
+ *
+ * The agent also starts it for a check command that needs the child's sandbox, or that has no
+ * cgroup to contain it. */
 #include "agent/decide/exit_reason.h"
 #include "base/clock.h"
 #include "base/message.h"
@@ -362,29 +365,42 @@ static _Noreturn void exit_as(int status)
     _exit(EXIT_FAILURE);
 }
 
-/* ---------------------------------------------------------------- main */
-
-static _Noreturn void give_up(const char *why)
+static _Noreturn void give_up(int code, const char *why)
 {
     fprintf(stderr, RUNNER_PROGRAM ": %s\n", why);
-    _exit(EXIT_FAILURE);
+    _exit(code);
 }
 
-/* A check command sees what the program sees. The agent watches it, so no runner stays. */
-static _Noreturn void become_check(const Brood__RunnerOrder *order)
+/* ---------------------------------------------------------------- check commands */
+
+/* A check command sees what the program sees. */
+static _Noreturn void become_check(struct setting *setting, pid_t parent)
 {
-    struct setting setting;
     struct start_failure failure;
     Brood__Hook check = BROOD__HOOK__INIT;
-    check.command = order->spec->command;
-    check.n_command = order->spec->n_command;
-    setting_open(&setting, order);
-    if (order->has_uid && fchown(STDERR_FILENO, order->uid, order->gid) != 0)
-        give_up(g_strerror(errno));
-    if (sandbox_join(&setting, order->check_of, &failure))
-        failure = setting_execute(&setting, &check, getppid(), 0);
-    give_up(failure.reason);
+    check.command = setting->spec->command;
+    check.n_command = setting->spec->n_command;
+    if (sandbox_join(setting, setting->order->check_of, &failure))
+        failure = setting_execute(setting, &check, parent, 0);
+    give_up(RUNNER_EXIT_NOT_EXECUTED, failure.reason);
 }
+
+/* Without cgroups only a subreaper can find all that a check command has started. SIGTERM, from
+ * the agent or at its death, kills the command. */
+static _Noreturn void supervise_check(struct runner *runner)
+{
+    pid_t self = getpid();
+    if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || (runner->main.pid = fork()) < 0)
+        give_up(RUNNER_EXIT_NOT_EXECUTED, g_strerror(errno));
+    if (runner->main.pid == 0) become_check(&runner->setting, self);
+    runner->has_children = true;
+    while (runner->main.pid > 0 && !runner->kill)
+        runner_wait(runner, RUNNER_FOR_EVER);
+    kill_all(runner);
+    exit_as(runner->main.status);
+}
+
+/* ---------------------------------------------------------------- main */
 
 static Brood__RunnerOrder *read_order(void)
 {
@@ -398,9 +414,12 @@ int main(void)
 {
     struct runner runner;
     const Brood__RunnerOrder *order = read_order();
-    if (order == NULL) give_up("this program is started by brood's agent");
-    if (order->has_check_of) become_check(order);
-    if (!runner_open(&runner, order)) give_up(g_strerror(errno));
+    if (order == NULL) give_up(EXIT_FAILURE, "this program is started by brood's agent");
+    if (!runner_open(&runner, order)) give_up(EXIT_FAILURE, g_strerror(errno));
+    if (order->has_check_of && !order->weak) become_check(&runner.setting, getppid());
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) give_up(EXIT_FAILURE, g_strerror(errno));
+    if (order->has_check_of) supervise_check(&runner);
+    if (!runner_connect(&runner)) give_up(EXIT_FAILURE, g_strerror(errno));
     bool started = start(&runner);
     if (started) serve(&runner);
     stop_processes(&runner, started);

@@ -9,8 +9,6 @@
 #include <glib.h>
 #include <signal.h>
 #include <string.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -75,7 +73,7 @@ static void kill_cgroup(const struct check_command *command)
     close(file);
 }
 
-/* Without cgroups, SIGTERM makes the guard kill everything. */
+/* Without cgroups, the process is a runner, which kills its descendants on SIGTERM. */
 static void kill_all(const struct check_command *command)
 {
     kill_cgroup(command);
@@ -182,7 +180,7 @@ static void on_limit(uv_timer_t *timer)
 
 /* ---------------------------------------------------------------- between fork and exec */
 
-/* The agent has threads, so only async-signal-safe calls are allowed here and in the guard. */
+/* The agent has threads, so only async-signal-safe calls are allowed here. */
 
 static void say(const char *text)
 {
@@ -237,72 +235,6 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
     give_up("it cannot be run");
 }
 
-/* ---------------------------------------------------------------- the guard */
-
-/* Without cgroups, a guard process is the command's parent and subreaper. It kills the command on
- * SIGTERM, kills whatever the command leaves behind, and exits as the command did. */
-static volatile pid_t guarded;
-
-static void on_asked(int number)
-{
-    (void)number;
-    kill(guarded, SIGKILL); /* guard() sees its end */
-}
-
-/* Repeats, because the children of each killed process are reparented to the guard. */
-static void kill_children(void)
-{
-    char text[4096];
-    ssize_t size;
-    do {
-        int file = open("/proc/thread-self/children", O_RDONLY | O_CLOEXEC);
-        size = read(file, text, sizeof text);
-        close(file);
-        pid_t pid = 0;
-        for (ssize_t i = 0; i < size; i++) {
-            if (text[i] != ' ') {
-                pid = pid * 10 + (text[i] - '0');
-                continue;
-            }
-            kill(pid, SIGKILL);
-            waitpid(pid, NULL, 0);
-            pid = 0;
-        }
-    } while (size > 0);
-}
-
-static _Noreturn void end_as(int status)
-{
-    if (WIFEXITED(status)) _exit(WEXITSTATUS(status));
-    sigset_t none;
-    sigemptyset(&none);
-    setrlimit(RLIMIT_CORE, &(struct rlimit){0});
-    signal(WTERMSIG(status), SIG_DFL);
-    kill(getpid(), WTERMSIG(status));
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    _exit(EXIT_NOT_RUN);
-}
-
-static _Noreturn void guard(const struct launch_order *order, pid_t agent)
-{
-    pid_t self = getpid(), ended;
-    sigset_t asked;
-    int status = 0;
-    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0 || prctl(PR_SET_PDEATHSIG, SIGTERM) != 0)
-        give_up("it cannot be guarded");
-    if (getppid() != agent) _exit(EXIT_NOT_RUN);
-    guarded = _Fork();
-    if (guarded == 0) become_command(order, self);
-    if (guarded < 0) give_up("it cannot be started");
-    sigemptyset(&asked);
-    sigaddset(&asked, SIGTERM);
-    signal(SIGTERM, on_asked);
-    sigprocmask(SIG_UNBLOCK, &asked, NULL);
-    while ((ended = waitpid(-1, &status, 0)) != guarded && (ended > 0 || errno == EINTR)) {}
-    kill_children();
-    end_as(status);
-}
-
 /* ---------------------------------------------------------------- starting */
 
 static void on_not_run(uv_timer_t *timer)
@@ -329,8 +261,7 @@ static pid_t spawn(const struct launch_order *order, const char *cgroup, int out
     if (pid == 0) {
         setsid();
         set_descriptors(output);
-        if (cgroup == NULL) guard(order, agent);
-        enter_cgroup(cgroup);
+        if (cgroup != NULL) enter_cgroup(cgroup);
         become_command(order, agent);
     }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
@@ -356,13 +287,14 @@ static bool start(struct check_command *command, const struct launch_order *orde
 }
 
 struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
-                                          const char *cgroup, uint64_t limit_ms,
+                                          const char *program, const char *cgroup,
+                                          uint64_t limit_ms,
                                           void (*answered)(bool good, const char *why, void *data),
                                           void *data)
 {
     struct check_command *command = g_new0(struct check_command, 1);
     reap();
-    command->program = g_strdup(order->arguments[0]);
+    command->program = g_strdup(program);
     command->cgroup = cgroup != NULL ? g_build_filename(cgroup, OWN_CGROUP, NULL) : NULL;
     command->limit_ms = limit_ms;
     command->answered = answered;

@@ -35,6 +35,8 @@ struct check_order {
     Brood__Assignment *assignment; /* the order borrows from it */
     Brood__ChildStatus *status;
     struct launch_order order;
+    char *program; /* of the command; `order` may start a runner instead */
+    bool weak;     /* the node has no cgroups */
     struct start_failure failure;
     bool is_done, is_good, is_unwanted;
     void (*found)(const struct launch_order *order, const char *failure, void *data);
@@ -47,6 +49,7 @@ static void order_dispose(struct check_order *order)
     message_free(order->assignment);
     message_free(order->status);
     account_clear(&order->account);
+    g_free(order->program);
     g_free(order);
 }
 
@@ -56,8 +59,11 @@ static void order_prepare(uv_work_t *work)
     const struct account *account = order->account.name != NULL ? &order->account : NULL;
     order->is_good = launch_prepare(order->launch, order->assignment, order->status, account,
                                     &order->order, &order->failure);
-    if (order->is_good && order->status->runner != NULL)
-        runner_order_of_check(&order->order, order->assignment->spec, order->status->pid);
+    if (!order->is_good) return;
+    order->program = g_strdup(order->order.arguments[0]);
+    if (order->weak || order->status->runner != NULL)
+        runner_order_of_check(&order->order, order->assignment->spec, order->status->pid,
+                              order->weak);
 }
 
 /* NULL as long as it is not known. */
@@ -114,7 +120,7 @@ static Brood__Assignment *with_command(const Brood__Assignment *assignment, char
 static struct check_order *
 check_order_begin(uv_loop_t *loop, struct launch *launch, struct account_lookups *accounts,
                   const Brood__Assignment *assignment, const Brood__ChildStatus *status,
-                  char **command, size_t count,
+                  char **command, size_t count, bool weak,
                   void (*found)(const struct launch_order *order, const char *failure, void *data),
                   void *data)
 {
@@ -124,6 +130,7 @@ check_order_begin(uv_loop_t *loop, struct launch *launch, struct account_lookups
     order->launch = launch;
     order->assignment = with_command(assignment, command, count);
     order->status = message_copy(&status->base);
+    order->weak = weak;
     order->found = found;
     order->data = data;
     order->work.data = order;
@@ -404,8 +411,9 @@ static void run_command(const struct launch_order *order, const char *failure, v
         return;
     }
     g_autofree char *cgroup = process_owner_cgroup(&subject->process_owner);
-    subject->command = check_command_begin(subject->checks->loop, order, cgroup,
-                                           subject->policy.probe_limit_ms, on_answered, subject);
+    subject->command =
+        check_command_begin(subject->checks->loop, order, subject->order->program, cgroup,
+                            subject->policy.probe_limit_ms, on_answered, subject);
 }
 
 static void begin_command(struct subject *subject, const struct supervisor_watched *watched,
@@ -414,9 +422,9 @@ static void begin_command(struct subject *subject, const struct supervisor_watch
     struct child_checks *checks = subject->checks;
     if (subject->order_is_old) forget_order(subject);
     if (subject->order == NULL) {
-        subject->order =
-            check_order_begin(checks->loop, checks->launch, checks->accounts, watched->assignment,
-                              watched->status, command, count, run_command, subject);
+        subject->order = check_order_begin(checks->loop, checks->launch, checks->accounts,
+                                           watched->assignment, watched->status, command, count,
+                                           checks->cgroup == NULL, run_command, subject);
     } else {
         run_command(check_order_get(subject->order), NULL, subject);
     }

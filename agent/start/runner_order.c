@@ -68,9 +68,11 @@ void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *s
     if (start->limits[WARDEN_PIDS] > 0) start->limits[WARDEN_PIDS] += 1;
 }
 
-void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t runner)
+void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
+                           bool weak)
 {
     Brood__RunnerOrder inner = BROOD__RUNNER_ORDER__INIT;
-    MESSAGE_SET(&inner, check_of, runner);
+    MESSAGE_SET(&inner, check_of, child);
+    MESSAGE_SET(&inner, weak, weak);
     wrap(order, spec, inner);
 }

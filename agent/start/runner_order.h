@@ -10,8 +10,10 @@
 void runner_order_locate(const char *warden);
 /* `weak`: the node has no cgroups. */
 void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak);
-/* The command of `spec` is a check of the child whose runner has this pid. */
-void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t runner);
+/* The command of `spec` is a check of the child with this pid, and runs in its sandbox. With `weak`
+ * the runner stays, to kill whatever the command leaves behind. */
+void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
+                           bool weak);
 /* How long a runner may outlast the time to stop, in milliseconds. */
 uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec);
 

@@ -1,4 +1,5 @@
 #include "tests/unit/agent/checks_rig.h"
+#include "agent/start/runner_order.h"
 #include "base/clock.h"
 #include <check.h>
 #include <glib.h>
@@ -75,6 +76,7 @@ void checks_rig_set_up(void)
     uv_loop_init(&loop);
     uv_timer_init(&loop, &tick);
     uv_timer_start(&tick, on_tick, 10, 10);
+    runner_order_locate(WARDEN_PATH); /* no cgroups here, so a runner starts each command */
     launch = launch_new("n1", directory);
     checks = child_checks_open(&loop, launch, &hooks);
     brood__child_spec__init(&spec);

@@ -19,7 +19,9 @@ tests_unit_agent_test_agent_SOURCES = tests/unit/agent/test_main.c tests/lib/cas
 	tests/unit/agent/test_assignment_events.c tests/unit/agent/test_reports.c \
 	tests/unit/agent/test_restart_policy.c tests/unit/agent/test_stop_signal.c tests/unit/agent/test_store.c \
 	tests/unit/agent/test_supervisor.c tests/unit/agent/test_supervisor_walk.c tests/unit/agent/test_supervisor_assignments.c
-tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/endings.txt\"
+tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/endings.txt\" \
+	-DWARDEN_PATH=\"$(abs_top_builddir)/brood-warden\"
+EXTRA_tests_unit_agent_test_agent_DEPENDENCIES = brood-runner
 tests_unit_agent_test_agent_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/unit/agent/endings.txt

@@ -22,7 +22,9 @@ static const struct {
     {bad, 3, "command '/bin/sh' exited with 3"},
     {killed, 3, "command '/bin/sh' was killed by SIGKILL"},
     {hanging, 3, "command '/bin/sh' did not end within 300 ms"},
-    {missing, 1, "'no-such-program' exited with 127: it cannot be run: No such file or directory"},
+    {missing, 1,
+     "command 'no-such-program' exited with 127: brood-runner: command 'no-such-program' does not "
+     "exist in any directory of PATH"},
     {talking, 3, "command '/bin/sh' exited with 1: it is 300 s behind"},
 };
 
