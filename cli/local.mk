@@ -5,8 +5,6 @@ cli_libcli_a_SOURCES = \
 	cli/command.c cli/command.h cli/command_list.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
-	cli/libexec.c cli/libexec.h \
-	cli/node_join.c cli/node_join.h \
 	cli/pages.c cli/pages.h \
 	cli/secret_input.c cli/secret_input.h \
 	cli/status.c cli/status.h \
@@ -21,16 +19,12 @@ cli_libcli_a_SOURCES = \
 	cli/commands/export.c \
 	cli/commands/groups.c \
 	cli/commands/history.c \
-	cli/commands/import.c cli/commands/import.h \
-	cli/commands/import_check.c \
-	cli/commands/import_machine.c \
+	cli/commands/import.c \
 	cli/commands/list.c \
 	cli/commands/logs.c \
 	cli/commands/message.c \
 	cli/commands/names.c \
 	cli/commands/nodes.c \
-	cli/commands/rebalance.c \
-	cli/commands/reload.c \
 	cli/commands/run.c \
 	cli/commands/secret.c \
 	cli/commands/status.c \
@@ -61,7 +55,6 @@ brood_SOURCES = cli/main.c \
 	cli/commands/dev.c \
 	cli/commands/discovery.c \
 	cli/commands/manual.c \
-	cli/commands/server_check.c \
 	cli/commands/server.c \
 	cli/commands/server_recover.c \
 	cli/commands/snapshot.c \

@@ -1,4 +1,4 @@
-/* register, unregister: names for what brood does not run. */
+/* register, unregister: names for what brood does not run. whereis: looks up any name. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>
@@ -109,4 +109,31 @@ const struct command unregister_command = {
     .description = "Removes a name created by 'brood register'.",
     .arguments = {1, 1},
     .run = run_unregister,
+};
+
+static int run_whereis(const struct invocation *call)
+{
+    int exit_code = EXIT_DONE;
+    g_autofree char *path = api_path("/v1/names/", call->arguments[0], "");
+    reply_autoclear struct reply reply = {0};
+    if (!api_get(call->api, path, &reply)) {
+        exit_code = reply_fail(&reply);
+    } else if (global_options.output == OUTPUT_JSON) {
+        printf("%s\n", reply.body);
+    } else if (global_options.output == OUTPUT_NAME) {
+        const char *node = json_text(reply.json, "node");
+        printf("%s\n", node == NULL ? "" : node);
+    } else {
+        show_place(reply.json);
+    }
+    return exit_code;
+}
+
+const struct command whereis_command = {
+    .name = "whereis",
+    .summary = "Look up the node, address and ports of a name",
+    .usage = "NAME",
+    .description = "Shows the node, address and ports of a name.",
+    .arguments = {1, 1},
+    .run = run_whereis,
 };

@@ -1,8 +1,12 @@
-/* server.c — `brood server`: its flags. The program is server/server_main.c. */
+/* server: its flags; the program is server/server_main.c. server check: what the directory of a
+ * stopped server holds. */
 #include "cli/command.h"
 #include "cli/secret_input.h"
+#include "controlplane/consensus/raft_inspect.h"
 #include "server/server_main.h"
+#include <inttypes.h>
 #include <signal.h>
+#include <stdio.h>
 
 static struct config config = CONFIG_DEFAULTS;
 static char *secrets_key_file;
@@ -103,4 +107,60 @@ const struct command server_command = {
     .api = API_NONE,
     .has_config_file = true,
     .run = run_server,
+};
+
+/* ---------------------------------------------------------------- check */
+
+static struct {
+    char *data_dir;
+    int64_t index;
+} check;
+
+static const struct cli_option check_options[] = {
+    {"data-dir", 0, OPTION_TEXT(&check.data_dir, "DIR"), "Data directory of a stopped server"},
+    {"index", 0, OPTION_NUMBER(&check.index, "N"),
+     "Hash the state at this log index (default: the last)"},
+    {0},
+};
+
+static void print_inspection(const struct raft_inspect *report)
+{
+    printf("server    %" PRIu64 " at %s\n", report->id, report->address);
+    printf("term      %" PRIu64 "\n", report->term);
+    printf("vote      %" PRIu64 "\n", report->voted_for);
+    printf("snapshot  %" PRIu64 " of term %" PRIu64 "\n", report->snapshot_index,
+           report->snapshot_term);
+    printf("log       %" PRIu64 " to %" PRIu64 ", the last of term %" PRIu64 "\n",
+           report->first_index, report->last_index, report->last_term);
+    printf("index     %" PRIu64 "\n", report->applied_index);
+    printf("revision  %" PRIu64 "\n", report->revision);
+    printf("sha256    %s\n", report->digest);
+}
+
+static int run_server_check(const struct invocation *call)
+{
+    (void)call;
+    g_autoptr(GError) error = NULL;
+    struct raft_inspect report;
+    if (check.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
+    if (check.index < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
+    if (!raft_inspect_directory(check.data_dir, (uint64_t)check.index, &report, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
+    print_inspection(&report);
+    return EXIT_DONE;
+}
+
+const struct command server_check_command = {
+    .name = "server check",
+    .summary = "Check a stopped server's data directory",
+    .usage = "--data-dir DIR [--index N]",
+    .description =
+        "Checks that a stopped server's data directory loads, and prints the range of its\n"
+        "log and a hash of its state. Changes nothing.\n\n"
+        "All servers print_inspection the same sha256 for the same committed index. The last "
+        "entries\n"
+        "of a log may be uncommitted; /metrics shows a running cluster's commit index.",
+    .options = {check_options},
+    .api = API_NONE,
+    .run = run_server_check,
 };
