@@ -11,9 +11,9 @@
 #include <uv.h>
 
 #define SERVER_DEFAULT "127.0.0.1:4700"
-#define PATIENCE_MS 5000      /* an election takes one or two seconds */
-#define RESTART_MS 30000      /* the restart of a machine's server, or the stop of a child */
-#define ANSWER_LIMIT_MS 20000 /* servers give up a write after 10 s */
+#define RETRY_MS 5000             /* an election takes one or two seconds */
+#define RESTART_MS 30000          /* the restart of a machine's server, or the stop of a child */
+#define RESPONSE_TIMEOUT_MS 20000 /* servers give up a write after 10 s */
 
 struct api {
     uv_loop_t loop;
@@ -23,20 +23,20 @@ struct api {
     struct endpoints *endpoints;
     uv_timer_t timer;
     bool timer_fired;
-    bool by_default;     /* nobody has said which server */
+    bool by_default;     /* no server was specified */
     int64_t deadline_ms; /* of monotonic_ms; INT64_MAX: none */
 };
 
 /* One try at one server. */
 struct attempt {
     const struct api *api;
-    struct reply *reply;
+    struct api_response *response;
     enum client_outcome outcome;
     bool done;
     bool reads; /* nothing is changed by it */
     void (*on_bytes)(const char *bytes, size_t size, void *data);
     void *data;
-    bool begun;    /* a successful answer began, from this or an earlier server */
+    bool begun;    /* a successful response began, from this or an earlier server */
     bool streamed; /* bytes of it have been passed on */
 };
 
@@ -196,82 +196,82 @@ static void on_body(const char *bytes, size_t size, void *data)
     attempt->on_bytes(bytes, size, attempt->data);
 }
 
-char *problem_sentence(const struct reply *reply, const char *field)
+char *api_problem_message(const struct api_response *response, const char *field)
 {
-    const struct call_problem problem = call_problem_read(reply->json);
+    const struct call_problem problem = call_problem_read(response->json);
     if (problem.detail == NULL || problem.code == NULL)
-        return g_strdup_printf("the server answered with status %u", reply->status);
+        return g_strdup_printf("the server answered with status %u", response->status);
     if (field == NULL || *field == '\0')
         return g_strdup_printf("%s (%s)", problem.detail, problem.code);
     return g_strdup_printf("%s (%s, field %s)", problem.detail, problem.code, field);
 }
 
 static char *describe_transport_error(const struct attempt *attempt,
-                                      const struct call_response *response)
+                                      const struct call_response *received)
 {
-    if (response->outcome == CLIENT_UNREACHABLE) {
+    if (received->outcome == CLIENT_UNREACHABLE) {
         const char *hint =
             attempt->api->by_default ? "; -s URL or BROOD_ADDR says where a server is" : "";
-        return g_strdup_printf("cannot reach %s: %s%s", response->server, response->error, hint);
+        return g_strdup_printf("cannot reach %s: %s%s", received->server, received->error, hint);
     }
     const char *doubt = attempt->reads ? "" : ", so it is not known whether it was done";
-    return g_strdup_printf("no answer from %s%s: %s", response->server, doubt, response->error);
+    return g_strdup_printf("no answer from %s%s: %s", received->server, doubt, received->error);
 }
 
 /* Copies the response, and derives the exit code and the error message. */
-static void on_done(struct call_response *response, void *data)
+static void on_done(struct call_response *received, void *data)
 {
     struct attempt *attempt = data;
-    struct reply *reply = attempt->reply;
+    struct api_response *response = attempt->response;
     attempt->done = true;
-    attempt->outcome = response->outcome;
-    attempt->begun = attempt->begun || response->begun;
-    reply->status = response->status;
-    reply->index = response->index;
-    reply->body = g_strndup(response->body, response->size);
-    reply->size = response->size;
-    if (response->outcome != CLIENT_RESPONDED) {
-        reply->exit_code = EXIT_NO_SERVER;
-        reply->error = describe_transport_error(attempt, response);
+    attempt->outcome = received->outcome;
+    attempt->begun = attempt->begun || received->begun;
+    response->status = received->status;
+    response->index = received->index;
+    response->body = g_strndup(received->body, received->size);
+    response->size = received->size;
+    if (received->outcome != CLIENT_RESPONDED) {
+        response->exit_code = EXIT_NO_SERVER;
+        response->error = describe_transport_error(attempt, received);
         return;
     }
-    if (reply->size > 0) reply->json = cJSON_ParseWithLength(reply->body, reply->size);
-    if (reply->status < 400) {
-        reply->exit_code = EXIT_DONE;
+    if (response->size > 0) response->json = cJSON_ParseWithLength(response->body, response->size);
+    if (response->status < 400) {
+        response->exit_code = EXIT_DONE;
         return;
     }
-    reply->exit_code = exit_code_of_problem(response->problem.code, reply->status);
-    reply->error = problem_sentence(reply, response->problem.field);
-    if (call_failed_with(response, FAULT_NO_LEADER)) {
-        g_autofree char *sentence = g_steal_pointer(&reply->error);
-        reply->error = g_strdup_printf("%s answers: %s", response->server, sentence);
+    response->exit_code = exit_code_of_problem(received->problem.code, response->status);
+    response->error = api_problem_message(response, received->problem.field);
+    if (call_failed_with(received, FAULT_NO_LEADER)) {
+        g_autofree char *message = g_steal_pointer(&response->error);
+        response->error = g_strdup_printf("%s answers: %s", received->server, message);
     }
 }
 
-static void attempt_begin(struct api *api, const char *server, const struct question *question,
-                          struct attempt *attempt, struct reply *reply)
+static void attempt_begin(struct api *api, const char *server, const struct api_request *request,
+                          struct attempt *attempt, struct api_response *response)
 {
-    const struct call_request request = {
-        .method = question->method,
+    const struct call_request call = {
+        .method = request->method,
         .server = server,
-        .path = question->path,
-        .headers = question->headers,
-        .body = question->body,
-        .file = question->file,
-        .body_size = question->body != NULL && question->body_size == 0 ? strlen(question->body)
-                                                                        : question->body_size,
-        .timeout_ms = within_limit(api, question->wait_ms +
-                                            (attempt->on_bytes == NULL ? ANSWER_LIMIT_MS : 0)),
+        .path = request->path,
+        .headers = request->headers,
+        .body = request->body,
+        .file = request->file,
+        .body_size = request->body != NULL && request->body_size == 0 ? strlen(request->body)
+                                                                      : request->body_size,
+        .timeout_ms = within_limit(api, request->wait_ms +
+                                            (attempt->on_bytes == NULL ? RESPONSE_TIMEOUT_MS : 0)),
         .data = attempt,
         .on_body = attempt->on_bytes == NULL ? NULL : on_body,
         .done = on_done,
     };
-    reply_clear(reply);
+    api_response_clear(response);
     attempt->api = api;
-    attempt->reply = reply;
+    attempt->response = response;
     attempt->done = false;
-    attempt->reads = strcmp(question->method, "GET") == 0;
-    call_send(api->client, &request);
+    attempt->reads = strcmp(request->method, "GET") == 0;
+    call_send(api->client, &call);
 }
 
 static void attempt_await(struct api *api, const struct attempt *attempt)
@@ -280,20 +280,20 @@ static void attempt_await(struct api *api, const struct attempt *attempt)
         uv_run(&api->loop, UV_RUN_ONCE);
 }
 
-static void api_try(struct api *api, const struct question *question, struct attempt *attempt,
-                    struct reply *reply)
+static void api_try(struct api *api, const struct api_request *request, struct attempt *attempt,
+                    struct api_response *response)
 {
-    attempt_begin(api, endpoints_current(api->endpoints), question, attempt, reply);
+    attempt_begin(api, endpoints_current(api->endpoints), request, attempt, response);
     attempt_await(api, attempt);
 }
 
 void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
-                  struct reply *replies)
+                  struct api_response *responses)
 {
     struct attempt *attempts = g_new0(struct attempt, count);
-    struct question question = {.method = "GET", .path = path};
+    struct api_request request = {.method = "GET", .path = path};
     for (size_t i = 0; i < count; i++)
-        attempt_begin(api, servers[i], &question, &attempts[i], &replies[i]);
+        attempt_begin(api, servers[i], &request, &attempts[i], &responses[i]);
     for (size_t i = 0; i < count; i++)
         attempt_await(api, &attempts[i]);
     g_free(attempts);
@@ -301,192 +301,194 @@ void api_get_each(struct api *api, const char *const *servers, size_t count, con
 
 /* ---------------------------------------------------------------- several tries */
 
-/* May the same question be asked again without the risk of doing something twice? */
-static bool is_repeatable(const struct question *question)
+/* Can the request be repeated without the risk of doing something twice? */
+static bool is_repeatable(const struct api_request *request)
 {
-    bool repeatable = strcmp(question->method, "POST") != 0;
-    for (size_t i = 0; question->headers != NULL && question->headers[i] != NULL; i++) {
-        if (g_str_has_prefix(question->headers[i], "Idempotency-Key:")) return true;
+    bool repeatable = strcmp(request->method, "POST") != 0;
+    for (size_t i = 0; request->headers != NULL && request->headers[i] != NULL; i++) {
+        if (g_str_has_prefix(request->headers[i], "Idempotency-Key:")) return true;
         /* If the first try was applied, the condition would fail the second. */
-        if (g_str_has_prefix(question->headers[i], "If-")) repeatable = false;
+        if (g_str_has_prefix(request->headers[i], "If-")) repeatable = false;
     }
     return repeatable;
 }
 
 /* Is the outcome unknown? */
-static bool is_unknown(const struct attempt *attempt, const struct reply *reply)
+static bool is_unknown(const struct attempt *attempt, const struct api_response *response)
 {
     if (attempt->outcome != CLIENT_RESPONDED) return attempt->outcome != CLIENT_UNREACHABLE;
-    return g_strcmp0(call_problem_read(reply->json).code, "unknown_outcome") == 0;
+    return g_strcmp0(call_problem_read(response->json).code, "unknown_outcome") == 0;
 }
 
 /* A conflict that will clear by itself. */
-static bool is_in_the_way(const struct question *question, const struct reply *reply)
+static bool is_transient_conflict(const struct api_request *request,
+                                  const struct api_response *response)
 {
-    return question->awaits_room && reply->status == 409 &&
-           call_problem_read(reply->json).retryable;
+    return request->retries_conflict && response->status == 409 &&
+           call_problem_read(response->json).retryable;
 }
 
-/* What a failed try says about asking again. */
-static bool is_worth_another_try(const struct question *question, const struct attempt *attempt,
-                                 const struct reply *reply)
+/* Whether to repeat the request after a failed attempt. */
+static bool should_retry(const struct api_request *request, const struct attempt *attempt,
+                         const struct api_response *response)
 {
     if (attempt->streamed) return false;
-    if (attempt->outcome == CLIENT_UNREACHABLE || is_in_the_way(question, reply)) return true;
-    const char *code = call_problem_read(reply->json).code;
-    if (question->once) return code != NULL && strcmp(code, "no_leader") == 0;
-    if (is_unknown(attempt, reply)) return is_repeatable(question);
-    return reply->status >= 500 && problem_is_of_server(code, reply->status);
+    if (attempt->outcome == CLIENT_UNREACHABLE || is_transient_conflict(request, response))
+        return true;
+    const char *code = call_problem_read(response->json).code;
+    if (request->once) return code != NULL && strcmp(code, "no_leader") == 0;
+    if (is_unknown(attempt, response)) return is_repeatable(request);
+    return response->status >= 500 && problem_is_of_server(code, response->status);
 }
 
 /* An earlier try may have been done, though the last one was refused, or found no server. */
-static void on_earlier_try(const struct question *question, struct reply *reply)
+static void note_earlier_attempt(const struct api_request *request, struct api_response *response)
 {
-    if (reply->error == NULL || strcmp(question->method, "GET") == 0) return;
-    g_autofree char *error = g_steal_pointer(&reply->error);
-    if (strcmp(question->method, "DELETE") == 0 && reply->status == 404) {
-        reply->exit_code = EXIT_DONE; /* it is not there any more, as was wanted */
+    if (response->error == NULL || strcmp(request->method, "GET") == 0) return;
+    g_autofree char *error = g_steal_pointer(&response->error);
+    if (strcmp(request->method, "DELETE") == 0 && response->status == 404) {
+        response->exit_code = EXIT_DONE; /* it is not there any more, as was wanted */
     } else {
-        reply->error = g_strdup_printf(
+        response->error = g_strdup_printf(
             "%s; an earlier try had no clear answer, so it may have been done", error);
     }
 }
 
-/* Returns whether some try had an unknown outcome. `refusal` is the latest answer before the last
+/* Returns whether some try had an unknown outcome. `refusal` is the latest response before the last
  * try, if there was one. */
-static bool try_in_turn(struct api *api, const struct question *question, struct attempt *attempt,
-                        struct reply *reply, struct reply *refusal)
+static bool try_in_turn(struct api *api, const struct api_request *request, struct attempt *attempt,
+                        struct api_response *response, struct api_response *refusal)
 {
     int64_t started = monotonic_ms();
-    bool any_answered = false; /* in this round; if so, a leader may yet be elected */
+    bool any_responded = false; /* in this round; if so, a leader may yet be elected */
     bool perhaps_done = false;
     for (;;) {
-        api_try(api, question, attempt, reply);
-        if (is_unknown(attempt, reply)) perhaps_done = true; /* and it says so itself */
-        else if (perhaps_done) on_earlier_try(question, reply);
-        if (!is_worth_another_try(question, attempt, reply)) {
+        api_try(api, request, attempt, response);
+        if (is_unknown(attempt, response))
+            perhaps_done = true; /* its own error message mentions that */
+        else if (perhaps_done) note_earlier_attempt(request, response);
+        if (!should_retry(request, attempt, response)) {
             endpoints_succeeded(api->endpoints);
             return perhaps_done;
         }
-        any_answered = any_answered || attempt->outcome != CLIENT_UNREACHABLE;
+        any_responded = any_responded || attempt->outcome != CLIENT_UNREACHABLE;
         uint64_t wait_ms = endpoints_failed(api->endpoints);
         if (monotonic_ms() + (int64_t)wait_ms >= api->deadline_ms) return perhaps_done;
         if (wait_ms > 0) {
-            bool patient = question->outlives || is_in_the_way(question, reply);
-            if (!any_answered && !question->outlives) return perhaps_done;
-            if (monotonic_ms() - started > (patient ? RESTART_MS : PATIENCE_MS))
-                return perhaps_done;
-            any_answered = false;
+            bool patient = request->outlasts_outage || is_transient_conflict(request, response);
+            if (!any_responded && !request->outlasts_outage) return perhaps_done;
+            if (monotonic_ms() - started > (patient ? RESTART_MS : RETRY_MS)) return perhaps_done;
+            any_responded = false;
             api_sleep(api, wait_ms);
         }
         if (attempt->outcome == CLIENT_RESPONDED) {
-            reply_clear(refusal);
-            *refusal = *reply;
-            *reply = (struct reply){0};
+            api_response_clear(refusal);
+            *refusal = *response;
+            *response = (struct api_response){0};
         }
     }
 }
 
-/* Prefers a live server's refusal to a later "cannot reach": it says more. */
-static void api_run(struct api *api, const struct question *question, struct attempt *attempt,
-                    struct reply *reply)
+/* Prefers a live server's refusal to a later "cannot reach": it is more informative. */
+static void api_run(struct api *api, const struct api_request *request, struct attempt *attempt,
+                    struct api_response *response)
 {
-    struct reply refusal = {0};
-    bool perhaps_done = try_in_turn(api, question, attempt, reply, &refusal);
-    bool says_more = attempt->outcome != CLIENT_RESPONDED && !attempt->streamed &&
-                     refusal.status != 0 && (attempt->reads || !perhaps_done);
-    if (says_more) {
-        reply_clear(reply);
-        *reply = refusal;
+    struct api_response refusal = {0};
+    bool perhaps_done = try_in_turn(api, request, attempt, response, &refusal);
+    bool prefers_refusal = attempt->outcome != CLIENT_RESPONDED && !attempt->streamed &&
+                           refusal.status != 0 && (attempt->reads || !perhaps_done);
+    if (prefers_refusal) {
+        api_response_clear(response);
+        *response = refusal;
     } else {
-        reply_clear(&refusal);
+        api_response_clear(&refusal);
     }
 }
 
-bool api_ask(struct api *api, const struct question *question, struct reply *reply)
+bool api_send(struct api *api, const struct api_request *request, struct api_response *response)
 {
     struct attempt attempt = {0};
-    struct question asked = *question;
+    struct api_request keyed = *request;
     g_autofree char *key = NULL;
     g_autoptr(GPtrArray) headers = g_ptr_array_new();
-    if (strcmp(question->method, "POST") == 0 && !question->once) {
-        for (size_t i = 0; question->headers != NULL && question->headers[i] != NULL; i++)
-            g_ptr_array_add(headers, (char *)question->headers[i]);
+    if (strcmp(request->method, "POST") == 0 && !request->once) {
+        for (size_t i = 0; request->headers != NULL && request->headers[i] != NULL; i++)
+            g_ptr_array_add(headers, (char *)request->headers[i]);
         g_autofree char *uuid = g_uuid_string_random();
         key = g_strconcat("Idempotency-Key: ", uuid, NULL);
         g_ptr_array_add(headers, key);
         g_ptr_array_add(headers, NULL);
-        asked.headers = (const char *const *)headers->pdata;
+        keyed.headers = (const char *const *)headers->pdata;
     }
-    api_run(api, &asked, &attempt, reply);
-    return reply->exit_code == EXIT_DONE;
+    api_run(api, &keyed, &attempt, response);
+    return response->exit_code == EXIT_DONE;
 }
 
-bool api_get(struct api *api, const char *path, struct reply *reply)
+bool api_get(struct api *api, const char *path, struct api_response *response)
 {
-    return api_ask(api, &(struct question){.method = "GET", .path = path}, reply);
+    return api_send(api, &(struct api_request){.method = "GET", .path = path}, response);
 }
 
-bool reply_decode_cluster(struct reply *reply)
+bool api_decode_cluster(struct api_response *response)
 {
-    g_assert(reply->cluster == NULL);
-    if (reply->exit_code != EXIT_DONE) return false;
+    g_assert(response->cluster == NULL);
+    if (response->exit_code != EXIT_DONE) return false;
     struct fault fault;
-    reply->cluster = (Brood__Cluster *)json_decode_tolerant(
-        &brood__cluster__descriptor, reply->body, strlen(reply->body), &fault);
-    if (reply->cluster != NULL) return true;
-    reply->exit_code = EXIT_FAILED;
-    reply->error = g_strdup_printf("the server's answer is not understood: %s", fault.detail);
+    response->cluster = (Brood__Cluster *)json_decode_tolerant(
+        &brood__cluster__descriptor, response->body, strlen(response->body), &fault);
+    if (response->cluster != NULL) return true;
+    response->exit_code = EXIT_FAILED;
+    response->error = g_strdup_printf("the server's answer is not understood: %s", fault.detail);
     return false;
 }
 
-bool api_get_cluster(struct api *api, bool stale, struct reply *reply)
+bool api_get_cluster(struct api *api, bool stale, struct api_response *response)
 {
-    api_get(api, stale ? "/v1/cluster?stale" : "/v1/cluster", reply);
-    return reply_decode_cluster(reply);
+    api_get(api, stale ? "/v1/cluster?stale" : "/v1/cluster", response);
+    return api_decode_cluster(response);
 }
 
 void api_learn_servers(struct api *api)
 {
-    reply_autoclear struct reply reply = {0};
-    if (api_get_cluster(api, true, &reply)) /* otherwise the given servers remain */
-        endpoints_learn(api->endpoints, endpoints_current(api->endpoints), reply.cluster);
+    g_auto(api_response) response = {0};
+    if (api_get_cluster(api, true, &response)) /* otherwise the given servers remain */
+        endpoints_learn(api->endpoints, endpoints_current(api->endpoints), response.cluster);
 }
 
-void api_stream(struct api *api, const struct question *question,
+void api_stream(struct api *api, const struct api_request *request,
                 void (*on_bytes)(const char *bytes, size_t size, void *data), void *data,
-                struct reply *reply)
+                struct api_response *response)
 {
     struct attempt attempt = {.on_bytes = on_bytes, .data = data};
-    api_run(api, question, &attempt, reply);
-    reply->begun = attempt.begun;
+    api_run(api, request, &attempt, response);
+    response->begun = attempt.begun;
 }
 
-/* ---------------------------------------------------------------- replies */
+/* ---------------------------------------------------------------- responses */
 
-void reply_clear(struct reply *reply)
+void api_response_clear(struct api_response *response)
 {
-    cJSON_Delete(reply->json);
-    message_free(reply->cluster);
-    g_free(reply->body);
-    g_free(reply->error);
-    memset(reply, 0, sizeof *reply);
+    cJSON_Delete(response->json);
+    message_free(response->cluster);
+    g_free(response->body);
+    g_free(response->error);
+    memset(response, 0, sizeof *response);
 }
 
-int reply_fail(const struct reply *reply)
+int api_fail(const struct api_response *response)
 {
-    g_assert(reply->error != NULL);
-    if (reply->status >= 400) command_note_problem(reply->json);
-    return command_fail(reply->exit_code, "%s", reply->error);
+    g_assert(response->error != NULL);
+    if (response->status >= 400) command_note_problem(response->json);
+    return command_fail(response->exit_code, "%s", response->error);
 }
 
-char *encoded(const char *text)
+char *url_encode(const char *text)
 {
     return g_uri_escape_bytes((const guint8 *)text, strlen(text), NULL);
 }
 
 char *api_path(const char *prefix, const char *name, const char *suffix)
 {
-    g_autofree char *part = encoded(name);
+    g_autofree char *part = url_encode(name);
     return g_strconcat(prefix, part, suffix, NULL);
 }

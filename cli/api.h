@@ -1,4 +1,4 @@
-/* api.h — asks the cluster's servers, one request at a time, and says what went wrong.
+/* api.h — sends requests to the cluster's servers, one at a time, and describes errors.
  * A request goes to the next server when one cannot be reached or has no leader, for a few seconds;
  * a write whose outcome is not known is repeated only where that cannot do it twice. */
 #ifndef BROOD_CLI_API_H
@@ -14,8 +14,8 @@
 #include <uv.h>
 
 struct api;
-/* For the servers of --server, BROOD_ADDR, or the default. NULL: it has said why, and `*exit_code`
- * is set. */
+/* For the servers of --server, BROOD_ADDR, or the default. NULL: an error was printed, and
+ * `*exit_code` is set. */
 struct api *api_open(int *exit_code);
 /* The same with this token instead of the user's own. NULL: with none. */
 struct api *api_open_as(const char *token, int *exit_code);
@@ -29,74 +29,74 @@ uv_loop_t *api_loop(struct api *api);
 struct client *api_client(struct api *api);
 struct endpoints *api_endpoints(struct api *api);
 
-/* Limits all later requests together to `limit_ms`; after that they fail as if no server answered.
- */
+/* Limits all later requests together to `limit_ms`; after that they fail as if no server
+ * responded. */
 void api_limit(struct api *api, int64_t limit_ms);
 
-struct reply {
-    enum exit_code exit_code; /* EXIT_DONE: an answer below 400 */
-    unsigned status;          /* 0: no answer came */
-    bool begun;     /* api_stream: a successful answer began, though it may have been cut */
+struct api_response {
+    enum exit_code exit_code; /* EXIT_DONE: a status below 400 */
+    unsigned status;          /* 0: no response */
+    bool begun;     /* api_stream: a successful response began, though it may have been cut */
     uint64_t index; /* X-Brood-Index */
     char *body;
     size_t size;
     cJSON *json;             /* of the body, where it is JSON; or NULL */
-    char *error;             /* a sentence for stderr, without "brood: "; NULL when EXIT_DONE */
-    Brood__Cluster *cluster; /* set by reply_decode_cluster */
+    char *error;             /* a message for stderr, without "brood: "; NULL when EXIT_DONE */
+    Brood__Cluster *cluster; /* set by api_decode_cluster */
 };
-void reply_clear(struct reply *reply);
-/* Clears a local `struct reply` at the end of its scope. */
-#define reply_autoclear __attribute__((cleanup(reply_clear)))
+void api_response_clear(struct api_response *response);
+typedef struct api_response api_response;
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(api_response, api_response_clear)
 
-struct question {
+struct api_request {
     const char *method;
     const char *path;               /* "/v1/…?query", already encoded */
     const char *body;               /* may be NULL */
     size_t body_size;               /* 0: `body` is a string */
     const struct client_file *file; /* in place of `body`; may be NULL */
     const char *const *headers;     /* may be NULL */
-    bool once;        /* a POST that may have been heard is not repeated, whatever its answer */
-    bool outlives;    /* keep trying for 30 s, even while no server is reachable */
-    bool awaits_room; /* retry a 409 that is `retryable`, for 30 s */
+    bool once;                      /* a POST that may have been received is not repeated */
+    bool outlasts_outage;           /* keep trying for 30 s, even while no server is reachable */
+    bool retries_conflict;          /* retry a 409 that is `retryable`, for 30 s */
     uint64_t wait_ms; /* how long the server may take beyond the usual: a blocking query's limit */
 };
-/* Replaces `reply`, which is zeroed or an earlier one; the caller clears it. True when EXIT_DONE.
- */
-bool api_ask(struct api *api, const struct question *question, struct reply *reply);
-bool api_get(struct api *api, const char *path, struct reply *reply);
+/* Replaces `response`, which is zeroed or an earlier one; the caller clears it. True when
+ * EXIT_DONE. */
+bool api_send(struct api *api, const struct api_request *request, struct api_response *response);
+bool api_get(struct api *api, const char *path, struct api_response *response);
 
-/* Decodes an answer to GET /v1/cluster, of any release. False: the request failed or its answer is
- * not understood, and the reply says which. */
-bool reply_decode_cluster(struct reply *reply);
-/* api_get and reply_decode_cluster. `stale`: what one server knows, without a leader. */
-bool api_get_cluster(struct api *api, bool stale, struct reply *reply);
+/* Decodes a response to GET /v1/cluster, ignoring unknown fields. False: the request failed or the
+ * body is not understood; `response->error` has the reason. */
+bool api_decode_cluster(struct api_response *response);
+/* api_get and api_decode_cluster. `stale`: what one server knows, without a leader. */
+bool api_get_cluster(struct api *api, bool stale, struct api_response *response);
 
 /* The URL of another server of the same cluster, at host:port; for g_free. */
 char *api_url_of(const struct api *api, const char *address);
-/* Asks each of `servers` ("http://host:port") itself, all at the same time and once: `replies[i]`,
+/* GETs `path` from each of `servers` ("http://host:port"), concurrently and once: `responses[i]`,
  * which the caller clears, is that of `servers[i]`. */
 void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
-                  struct reply *replies);
+                  struct api_response *responses);
 
 /* Adds the cluster's other servers, so that a long command survives the loss of the given one. */
 void api_learn_servers(struct api *api);
 
-/* What a refusal says: "DETAIL (CODE, field /x)", with `field` as it is given; it may be NULL.
- * Newly allocated. */
-char *problem_sentence(const struct reply *reply, const char *field);
+/* The message of an error response: "DETAIL (CODE, field /x)", with `field` as it is given; it may
+ * be NULL. Newly allocated. */
+char *api_problem_message(const struct api_response *response, const char *field);
 
-/* Prints the error of a reply on stderr; returns its exit code. */
-int reply_fail(const struct reply *reply);
+/* Prints the error of a response on stderr; returns its exit code. */
+int api_fail(const struct api_response *response);
 
-/* Streams the body to `on_bytes`, for at most the question's `wait_ms` (0: no limit). Returns when
- * the answer has ended (EXIT_DONE) or failed; the reply's body is then the problem document. No
- * other server is tried once bytes have arrived. */
-void api_stream(struct api *api, const struct question *question,
+/* Streams the body to `on_bytes`, for at most the request's `wait_ms` (0: no limit). Returns when
+ * the response has ended (EXIT_DONE) or failed; its body is then the problem document. No other
+ * server is tried once bytes have arrived. */
+void api_stream(struct api *api, const struct api_request *request,
                 void (*on_bytes)(const char *bytes, size_t size, void *data), void *data,
-                struct reply *reply);
+                struct api_response *response);
 
 /* A path's part or a query's value, percent-encoded. Newly allocated. */
-char *encoded(const char *text);
+char *url_encode(const char *text);
 /* `prefix`, then `name` percent-encoded, then `suffix`. Newly allocated. */
 char *api_path(const char *prefix, const char *name, const char *suffix);
 /* Milliseconds of a clock that only grows. */

@@ -26,7 +26,7 @@ const char *exit_code_meaning(enum exit_code code);
 /* Of a problem document's code, such as "not_found"; where that is unknown or NULL, of the HTTP
  * status. */
 enum exit_code exit_code_of_problem(const char *code, unsigned status);
-/* Another server, or the same one a little later, may answer otherwise. */
+/* Another server, or the same one a little later, may respond differently. */
 bool problem_is_of_server(const char *code, unsigned status);
 
 #endif

@@ -2,9 +2,9 @@
 #include <glib.h>
 #include <string.h>
 
-const cJSON *pages_items(const struct reply *reply)
+const cJSON *pages_items(const struct api_response *response)
 {
-    return json_member(reply->json, "items");
+    return json_member(response->json, "items");
 }
 
 /* Moves the next page's items to the end of `whole`, and its cursor over. */
@@ -22,7 +22,7 @@ static void append_page(cJSON *whole, cJSON *page, const char *key)
 }
 
 static bool get(struct api *api, const char *path, const char *key, uint64_t index,
-                uint64_t wait_ms, struct reply *reply)
+                uint64_t wait_ms, struct api_response *response)
 {
     const char *separator = strchr(path, '?') == NULL ? "?" : "&";
     GString *first = g_string_new(path);
@@ -32,38 +32,40 @@ static bool get(struct api *api, const char *path, const char *key, uint64_t ind
                                index, wait_ms);
     }
     g_autofree char *query = g_string_free(first, FALSE);
-    struct question question = {.method = "GET", .path = query, .wait_ms = index > 0 ? wait_ms : 0};
+    struct api_request request = {
+        .method = "GET", .path = query, .wait_ms = index > 0 ? wait_ms : 0};
     bool merged = false;
-    if (!api_ask(api, &question, reply)) return false;
-    for (const char *cursor = json_text(reply->json, "next_cursor"); cursor != NULL;
-         cursor = json_text(reply->json, "next_cursor")) {
-        g_autofree char *place = encoded(cursor);
+    if (!api_send(api, &request, response)) return false;
+    for (const char *cursor = json_string(response->json, "next_cursor"); cursor != NULL;
+         cursor = json_string(response->json, "next_cursor")) {
+        g_autofree char *place = url_encode(cursor);
         g_autofree char *next = g_strconcat(path, separator, "limit=1000&cursor=", place, NULL);
-        struct reply page = {0};
+        struct api_response page = {0};
         if (!api_get(api, next, &page)) {
-            reply_clear(reply);
-            *reply = page;
+            api_response_clear(response);
+            *response = page;
             return false;
         }
-        append_page(reply->json, page.json, key);
-        reply_clear(&page);
+        append_page(response->json, page.json, key);
+        api_response_clear(&page);
         merged = true;
     }
     if (merged) {
-        g_free(reply->body);
-        reply->body = cJSON_PrintUnformatted(reply->json);
-        reply->size = strlen(reply->body);
+        g_free(response->body);
+        response->body = cJSON_PrintUnformatted(response->json);
+        response->size = strlen(response->body);
     }
     return true;
 }
 
 bool pages_get(struct api *api, const char *path, uint64_t index, uint64_t wait_ms,
-               struct reply *reply)
+               struct api_response *response)
 {
-    return get(api, path, "items", index, wait_ms, reply);
+    return get(api, path, "items", index, wait_ms, response);
 }
 
-bool pages_get_under(struct api *api, const char *path, const char *key, struct reply *reply)
+bool pages_get_under(struct api *api, const char *path, const char *key,
+                     struct api_response *response)
 {
-    return get(api, path, key, 0, 0, reply);
+    return get(api, path, key, 0, 0, response);
 }

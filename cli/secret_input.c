@@ -69,7 +69,8 @@ bool spec_read_secrets(cJSON *spec, const char *file, GError **error)
     cJSON *secrets = json_member(spec, "secrets");
     if (!cJSON_IsObject(secrets)) return true;
     for (cJSON *item = secrets->child, *next; item != NULL; item = next) {
-        const char *variable = json_text(item, "from_env"), *path = json_text(item, "from_file");
+        const char *variable = json_string(item, "from_env"),
+                   *path = json_string(item, "from_file");
         next = item->next;
         if (cJSON_GetArraySize(item) != 1 || (variable == NULL && path == NULL)) continue;
         if (file == NULL) {

@@ -7,8 +7,8 @@
 #include <cjson/cJSON.h>
 #include <glib.h>
 
-/* The keys of --secrets-key-file, for secret_keys_free. `path` NULL leaves `*keys`. False: it has
- * said why. */
+/* The keys of --secrets-key-file, for secret_keys_free. `path` NULL leaves `*keys`. False after an
+ * error message. */
 bool secret_read_keys(const char *path, struct secret_keys **keys);
 
 /* A file's text for g_free; "-" is standard input. A single line loses its line end. NULL if it

@@ -46,14 +46,14 @@ static void add_note(cJSON *status, const char *format, ...)
 
 static const char *reason_of(const cJSON *json)
 {
-    const char *reason = json_text(json, "reason");
+    const char *reason = json_string(json, "reason");
     return reason == NULL || *reason == '\0' ? "no reason is known yet" : reason;
 }
 
 /* ---------------------------------------------------------------- servers */
 
 static const struct {
-    const char *code, *advice; /* NULL: another line says it in more words */
+    const char *code, *advice; /* NULL: another line reports it in more detail */
 } alarms[] = {
     {"nodes_lost", NULL},
     {"server_unreachable",
@@ -87,12 +87,12 @@ static void judge_alarm(cJSON *status, const Brood__Alarm *alarm, const char *su
 static void judge_server(cJSON *status, const struct status_server *server)
 {
     g_autofree char *subject = g_strdup_printf("server %" G_GUINT64_FORMAT, server->id);
-    if (server->answer == NULL) {
+    if (server->cluster == NULL) {
         add_note(status, "%s did not report its status: %s", subject, server->error);
         return;
     }
-    for (size_t i = 0; i < server->answer->n_alarms; i++) {
-        const Brood__Alarm *alarm = server->answer->alarms[i];
+    for (size_t i = 0; i < server->cluster->n_alarms; i++) {
+        const Brood__Alarm *alarm = server->cluster->alarms[i];
         if (!g_str_has_prefix(alarm->code, "nodes_")) judge_alarm(status, alarm, subject);
     }
 }
@@ -106,7 +106,7 @@ static bool is_in(const char *state, const char *one, const char *other)
 
 static void judge_node(cJSON *status, const cJSON *node)
 {
-    const char *name = json_text(node, "name"), *state = json_text(node, "state");
+    const char *name = json_string(node, "name"), *state = json_string(node, "state");
     g_autofree char *subject = g_strconcat("node ", name, NULL);
     if (g_strcmp0(state, "silent") == 0) {
         add_problem(status, subject, "look at its machine, its network and its agent", "silent: %s",
@@ -128,7 +128,7 @@ static void judge_node(cJSON *status, const cJSON *node)
 
 static void judge_supervisor(cJSON *status, const cJSON *supervisor)
 {
-    const char *reason = json_text(supervisor, "reason"), *name = json_text(supervisor, "name");
+    const char *reason = json_string(supervisor, "reason"), *name = json_string(supervisor, "name");
     if (reason == NULL || *reason == '\0') return;
     g_autofree char *subject = g_strconcat("supervisor ", name, NULL);
     add_problem(status, subject, "mend what is named, then start its children", "%s", reason);
@@ -140,8 +140,8 @@ static bool is_on_lost_node(const cJSON *child, const cJSON *nodes)
     const cJSON *node = NULL;
     cJSON_ArrayForEach(node, nodes)
     {
-        if (g_strcmp0(json_text(node, "name"), json_text(child, "node")) == 0)
-            return is_in(json_text(node, "state"), "silent", "lost");
+        if (g_strcmp0(json_string(node, "name"), json_string(child, "node")) == 0)
+            return is_in(json_string(node, "state"), "silent", "lost");
     }
     return false;
 }
@@ -153,7 +153,7 @@ static int64_t starting_since_ms(const cJSON *events)
     int64_t since_ms = 0;
     for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
         const cJSON *event = cJSON_GetArrayItem(events, i);
-        const char *at = json_text(event, "at");
+        const char *at = json_string(event, "at");
         if (!json_is(event, "state", "starting")) continue;
         if (json_is(event, "previous_state", "starting")) continue;
         if (at != NULL) human_parse_time(at, &since_ms);
@@ -162,10 +162,10 @@ static int64_t starting_since_ms(const cJSON *events)
     return since_ms;
 }
 
-/* One that is just being placed, started or stopped is in no trouble yet. */
-static bool is_troubled(const cJSON *child, const cJSON *nodes, int64_t now_ms)
+/* One that is just being placed, started or stopped has no problem yet. */
+static bool has_problem(const cJSON *child, const cJSON *nodes, int64_t now_ms)
 {
-    const char *state = json_text(child, "state"), *reason = json_text(child, "reason");
+    const char *state = json_string(child, "state"), *reason = json_string(child, "reason");
     if (is_in(state, "unknown", "lost")) return !is_on_lost_node(child, nodes);
     const cJSON *events = json_member(child, "events");
     if (g_strcmp0(state, "pending") == 0) return reason != NULL && *reason != '\0';
@@ -199,8 +199,8 @@ static void judge_failed_jobs(cJSON *status, const cJSON *children)
 static void judge_child(cJSON *status, const cJSON *child, const struct status_known *known)
 {
     const char *name = name_of(child);
-    const char *state = json_text(child, "state");
-    if (is_failed_job(child) || !is_troubled(child, known->nodes, known->now_ms)) return;
+    const char *state = json_string(child, "state");
+    if (is_failed_job(child) || !has_problem(child, known->nodes, known->now_ms)) return;
     g_autofree char *subject = g_strconcat("child ", name, NULL);
     bool has_run = is_in(state, "failed", "backoff") || g_strcmp0(state, "starting") == 0;
     g_autofree char *advice =
@@ -210,7 +210,7 @@ static void judge_child(cJSON *status, const cJSON *child, const struct status_k
 
 static void judge_paused(cJSON *status, const cJSON *deployment)
 {
-    const char *id = json_text_or_empty(deployment, "id");
+    const char *id = json_string_or_empty(deployment, "id");
     g_autofree char *subject = g_strconcat("deployment ", id, NULL);
     g_autofree char *advice =
         g_strdup_printf("brood deployments resume %s, or brood rollback %s", id, id);
@@ -279,12 +279,12 @@ cJSON *status_judge(const struct status_known *known)
     return status;
 }
 
-cJSON *status_unknown(const char *why, bool answered)
+cJSON *status_unknown(const char *why, bool responded)
 {
     cJSON *status = status_new();
     add_problem(status, "cluster",
-                answered ? "most servers must reach each other: brood cluster shows what one knows"
-                         : "look whether a server runs there, and at the network",
+                responded ? "most servers must reach each other: brood cluster shows what one knows"
+                          : "look whether a server runs there, and at the network",
                 "%s", why);
     return status;
 }

@@ -7,17 +7,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Queries for the children that may be in trouble; ends with NULL. */
+/* Queries for the children that may have a problem; ends with NULL. */
 extern const char *const status_child_filters[];
 
 /* GET /v1/cluster?stale of one server: only that server knows its disk and its certificate. */
 struct status_server {
     uint64_t id;
-    const Brood__Cluster *answer; /* NULL: see `error` */
+    const Brood__Cluster *cluster; /* NULL: see `error` */
     const char *error;
 };
 
-/* What the servers answered; all borrowed. */
+/* The servers' responses; all borrowed. */
 struct status_known {
     const Brood__Cluster *cluster;
     const cJSON *supervisors, *nodes; /* the items of their lists */
@@ -30,7 +30,8 @@ struct status_known {
 /* {"ok":…,"summary":"3 servers, …","problems":[{"subject","detail","advice"}],"notes":["…"]}, for
  * cJSON_Delete. Notes need no action: a drain that may have been forgotten, a failed job. */
 cJSON *status_judge(const struct status_known *known);
-/* The same when no server has `answered`, or none that knows a leader: `why` is a sentence. */
-cJSON *status_unknown(const char *why, bool answered);
+/* The same when no server has `responded`, or none that knows a leader: `why` is the error message.
+ */
+cJSON *status_unknown(const char *why, bool responded);
 
 #endif

@@ -7,7 +7,7 @@
 #include "model/json/json.h"
 #include <string.h>
 
-bool token_take(const char *text, const char *source, char **secret)
+bool token_parse(const char *text, const char *source, char **secret)
 {
     g_autofree char *bare = g_strstrip(g_strdup(text));
     char hash[TOKEN_HASH_SIZE];
@@ -25,7 +25,7 @@ bool token_read_file(const char *path, bool required, char **secret)
     g_autofree char *text = NULL;
     g_autoptr(GError) error = NULL;
     if (!required && !g_file_test(path, G_FILE_TEST_EXISTS)) return true;
-    if (g_file_get_contents(path, &text, NULL, &error)) return token_take(text, path, secret);
+    if (g_file_get_contents(path, &text, NULL, &error)) return token_parse(text, path, secret);
     command_fail(EXIT_DENIED, "read a token: %s", error->message);
     return false;
 }
@@ -33,10 +33,10 @@ bool token_read_file(const char *path, bool required, char **secret)
 bool token_find(char **secret)
 {
     const char *text = g_getenv("BROOD_TOKEN"), *file = g_getenv("BROOD_TOKEN_FILE");
-    if (global_options.token != NULL) return token_take(global_options.token, "--token", secret);
+    if (global_options.token != NULL) return token_parse(global_options.token, "--token", secret);
     if (global_options.token_file != NULL)
         return token_read_file(global_options.token_file, true, secret);
-    if (text != NULL && *text != '\0') return token_take(text, "BROOD_TOKEN", secret);
+    if (text != NULL && *text != '\0') return token_parse(text, "BROOD_TOKEN", secret);
     if (file != NULL && *file != '\0') return token_read_file(file, true, secret);
     if (g_getenv("HOME") == NULL && g_getenv("XDG_CONFIG_HOME") == NULL) return true;
     g_autofree char *usual = g_build_filename(g_get_user_config_dir(), "brood", "token", NULL);
@@ -55,12 +55,13 @@ char *token_generate(const char *path)
 }
 
 bool token_submit(struct api *api, const char *path, Brood__TokenRequest request,
-                  const char *secret, struct reply *reply)
+                  const char *secret, struct api_response *response)
 {
     char hash[TOKEN_HASH_SIZE] = "";
     token_hash(secret, hash, NULL);
     request.sha256 = hash;
     size_t size = 0;
     g_autofree char *body = json_encode_text(&request.base, &size);
-    return api_ask(api, &(struct question){.method = "POST", .path = path, .body = body}, reply);
+    return api_send(api, &(struct api_request){.method = "POST", .path = path, .body = body},
+                    response);
 }

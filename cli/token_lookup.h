@@ -11,13 +11,13 @@ bool token_find(char **secret);
 /* A file that is missing leaves `*secret` as it is, unless it is `required`. */
 bool token_read_file(const char *path, bool required, char **secret);
 /* Copies `text` without the space around it, if it can be a token. `source` is for the message. */
-bool token_take(const char *text, const char *source, char **secret);
+bool token_parse(const char *text, const char *source, char **secret);
 /* A new secret, for g_free. Unless `path` is NULL it is also stored there, with mode 0600. */
 char *token_generate(const char *path);
 
-/* POSTs `request` with the hash of `secret`, as api_ask does; prints nothing. The client makes the
- * secret, so that it is not lost with an answer. */
+/* POSTs `request` with the hash of `secret`, as api_send does; prints nothing. The client makes the
+ * secret, so that it is not lost with a response. */
 bool token_submit(struct api *api, const char *path, Brood__TokenRequest request,
-                  const char *secret, struct reply *reply);
+                  const char *secret, struct api_response *response);
 
 #endif

@@ -18,9 +18,9 @@ struct call {
 struct call_problem call_problem_read(const cJSON *document)
 {
     return (struct call_problem){
-        .code = json_text(document, "code"),
-        .detail = json_text_or(document, "detail", json_text(document, "title")),
-        .field = json_text(document, "field"),
+        .code = json_string(document, "code"),
+        .detail = json_string_or(document, "detail", json_string(document, "title")),
+        .field = json_string(document, "field"),
         .retryable = json_true(document, "retryable"),
     };
 }

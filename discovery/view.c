@@ -153,7 +153,7 @@ static bool read_page(struct watch *watch, const struct call_response *response)
 {
     g_autoptr(cJSON) page = json_parse(response->body, response->size, NULL);
     const cJSON *members = json_member(page, "members");
-    const char *cursor = json_text(page, "next_cursor");
+    const char *cursor = json_string(page, "next_cursor");
     if (!cJSON_IsArray(members)) return false;
     for (const cJSON *member = members->child; member != NULL; member = member->next)
         if (!add_member(watch, decode_member(member))) return false;

@@ -129,13 +129,13 @@ static cJSON *take_words(struct service *service, const char *key)
     return words;
 }
 
-static cJSON *take_environment(struct service *service)
+static cJSON *convert_environment(struct service *service)
 {
     struct import *import = service->import;
     cJSON *env = map_new(import);
     for (const cJSON *file = tree_first(take(service, "env_file")); file; file = file->next) {
-        const char *path = json_text(file, "path");
-        bool optional = text_among(json_text(file, "required"), "false");
+        const char *path = json_string(file, "path");
+        bool optional = text_among(json_string(file, "required"), "false");
         if (optional && !file_exists(import, "/", path)) continue;
         if (json_member(file, "format") != NULL)
             draft_lose(service->child, LOSS_LOST, "env_file", "format is ignored; check env");
@@ -143,7 +143,7 @@ static cJSON *take_environment(struct service *service)
     }
     for (const cJSON *item = tree_first(take(service, "environment")); item; item = item->next) {
         const char *value =
-            item->valuestring ?: json_text(service->compose->variables, item->string);
+            item->valuestring ?: json_string(service->compose->variables, item->string);
         if (item->child != NULL) refuse(service, "environment");
         if (value != NULL) map_set(env, item->string, value);
         else cJSON_DeleteItemFromObjectCaseSensitive(env, item->string);
@@ -153,14 +153,14 @@ static cJSON *take_environment(struct service *service)
 
 /* --------------------------------------------------- a program on the node */
 
-static void take_limit(struct service *service, const char *key, const char *field,
-                       const struct scale *units)
+static void convert_limit(struct service *service, const char *key, const char *field,
+                          const struct scale *units)
 {
     double number = number_of(service, take(service, key), units, 0);
     if (number > 0) draft_set_number(service->child, field, number, key);
 }
 
-static void take_program(struct service *service)
+static void convert_program(struct service *service)
 {
     struct draft *child = service->child;
     cJSON *words = list_new(service->import), *entrypoint = take_words(service, "entrypoint");
@@ -179,10 +179,11 @@ static void take_program(struct service *service)
     draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
     draft_set_text(child, "user", take_text(service, "user"), "user");
     draft_set(child, "process.supplementary_groups", take(service, "group_add"), "group_add");
-    if (text_among(json_text(service->keys, "network_mode"), "host")) take(service, "network_mode");
-    take_limit(service, "cpus", "limits.cpu_millis", thousandths);
-    take_limit(service, "mem_limit", "limits.memory_bytes", bytes);
-    take_limit(service, "pids_limit", "limits.pids", ones);
+    if (text_among(json_string(service->keys, "network_mode"), "host"))
+        take(service, "network_mode");
+    convert_limit(service, "cpus", "limits.cpu_millis", thousandths);
+    convert_limit(service, "mem_limit", "limits.memory_bytes", bytes);
+    convert_limit(service, "pids_limit", "limits.pids", ones);
     for (const cJSON *item = tree_first(take(service, "ulimits")); item; item = item->next) {
         if (!text_among(item->string, RLIMIT_NAMES)) {
             refuse(service, "ulimits");
@@ -237,7 +238,7 @@ static cJSON *docker_words(struct import *import, const char *command)
     return text_split(import, text_format(import, "docker %s %s", command, container), " ");
 }
 
-static void take_container(struct service *service, const cJSON *env)
+static void convert_container(struct service *service, const cJSON *env)
 {
     struct import *import = service->import;
     struct draft *child = service->child;
@@ -277,13 +278,13 @@ static void take_container(struct service *service, const cJSON *env)
 
 /* -------------------------------------------------------------------- life */
 
-static void take_health(struct service *service)
+static void convert_health(struct service *service)
 {
     struct import *import = service->import;
     struct draft *child = service->child;
     const cJSON *check = take(service, "healthcheck");
     cJSON *test = json_member(check, "test");
-    if (test == NULL || text_among(json_text(check, "disable"), "true") ||
+    if (test == NULL || text_among(json_string(check, "disable"), "true") ||
         text_among(list_text(test, 0), "NONE"))
         return;
     if (!import->options->healthchecks) {
@@ -315,7 +316,7 @@ static void take_health(struct service *service)
     }
 }
 
-static void take_life(struct service *service)
+static void convert_life(struct service *service)
 {
     struct draft *child = service->child;
     const char *restart = take_text(service, "restart"),
@@ -340,7 +341,7 @@ static void take_life(struct service *service)
                      grace != NULL ? "stop_grace_period" : "compose's default");
     for (const cJSON *item = tree_first(take(service, "depends_on")); item; item = item->next) {
         list_append(child->after, item->string);
-        if (text_among(json_text(item, "condition"), "service_healthy"))
+        if (text_among(json_string(item, "condition"), "service_healthy"))
             draft_lose(child, LOSS_LOST, "depends_on", "to wait for its health, set ready of %s",
                        item->string);
     }
@@ -351,7 +352,7 @@ static bool is_in_chosen_profile(struct service *service)
     struct import *import = service->import;
     const cJSON *profiles = take(service, "profiles");
     cJSON *chosen =
-        text_split(import, json_text(service->compose->variables, "COMPOSE_PROFILES"), ", ");
+        text_split(import, json_string(service->compose->variables, "COMPOSE_PROFILES"), ", ");
     for (char **name = import->options->profile; name != NULL && *name != NULL; name++)
         list_append(chosen, *name);
     for (const cJSON *name = chosen->child; name != NULL; name = name->next)
@@ -363,7 +364,7 @@ static bool is_awaited_as_job(const cJSON *services, const char *name)
 {
     for (const cJSON *other = services->child; other != NULL; other = other->next) {
         const char *condition =
-            json_text(json_member(json_member(other, "depends_on"), name), "condition");
+            json_string(json_member(json_member(other, "depends_on"), name), "condition");
         if (text_among(condition, "service_completed_successfully")) return true;
     }
     return false;
@@ -381,12 +382,12 @@ static void read_service(struct compose *compose, const cJSON *keys)
     if (child->left_out) return;
     if (count > 1) draft_set_number(child, "count", count, "scale or deploy.replicas");
     child->is_job = is_awaited_as_job(compose->services, keys->string);
-    const cJSON *env = take_environment(&service);
-    if (import->options->docker) take_container(&service, env);
-    else take_program(&service);
+    const cJSON *env = convert_environment(&service);
+    if (import->options->docker) convert_container(&service, env);
+    else convert_program(&service);
     draft_set(child, "env", env, "env_file and environment, as compose reads them");
-    take_life(&service);
-    take_health(&service);
+    convert_life(&service);
+    convert_health(&service);
     for (const cJSON *item = service.keys->child; item != NULL; item = item->next)
         if (!text_among(item->valuestring, "false")) draft_lose_by_rule(child, rules, item->string);
     for (const cJSON *name = compose->unset->child; name != NULL; name = name->next)

@@ -93,7 +93,7 @@ static const char *substitute(struct compose *compose, const char *inside, const
         import_fail(import, "a ${…} is malformed; a plain $ is written $$");
         return "";
     }
-    const char *value = json_text(compose->variables, parts[1]) ?: json_text(more, parts[1]);
+    const char *value = json_string(compose->variables, parts[1]) ?: json_string(more, parts[1]);
     bool set = value != NULL && (*parts[2] != ':' || *value != '\0');
     if (*parts[3] == (set ? '+' : '-')) return interpolate(compose, parts[4], more, depth + 1);
     if (!set && *parts[3] == '?')
@@ -168,7 +168,7 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
         }
         text += strlen(parts[0]);
         if (*parts[2] == '\0') {
-            const char *inherited = json_text(compose->variables, parts[1]);
+            const char *inherited = json_string(compose->variables, parts[1]);
             if (inherited != NULL) map_set(env, parts[1], inherited);
             continue;
         }
@@ -217,7 +217,8 @@ static void normalise(struct import *import, cJSON *service, const char *directo
          item = item == given ? NULL : item->next) {
         cJSON *file = cJSON_CreateObject();
         map_extend(file, item);
-        map_set(file, "path", path_from(import, directory, item->valuestring ?: json_text(item, "path") ?: ""));
+        const char *path = item->valuestring ?: json_string_or_empty(item, "path");
+        map_set(file, "path", path_from(import, directory, path));
         cJSON_AddItemToArray(files, file);
     }
     json_put(service, "env_file", files);
@@ -264,12 +265,12 @@ static cJSON *extend(struct compose *compose, const char *path, const cJSON *ser
         import_fail(import, "extends: '%s' does not exist, or extends itself", name);
     if (import->error != NULL) return map_new(import);
     if (extends == NULL) return tree_copy(import, service);
-    if (json_text(extends, "file") != NULL) {
-        path = path_from(import, path_directory(import, path), json_text(extends, "file"));
+    if (json_string(extends, "file") != NULL) {
+        path = path_from(import, path_directory(import, path), json_string(extends, "file"));
         services = parse_services(compose, path, file_text(import, path));
     }
     cJSON *base = extend(compose, path, services,
-                         extends->valuestring ?: json_text(extends, "service") ?: "", depth + 1);
+                         extends->valuestring ?: json_string(extends, "service") ?: "", depth + 1);
     tree_charge(import, service);
     merge(base, service);
     return base;

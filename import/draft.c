@@ -121,7 +121,8 @@ void draft_lose(struct draft *child, enum loss_kind kind, const char *key, const
     const char *text = text_keep(import, g_strdup_vprintf(format, arguments));
     va_end(arguments);
     if (kind == LOSS_REFUSED) child->left_out = true;
-    if (!g_hash_table_add(import->said, text_format(import, "%p %s %s", (void *)child, key, text)))
+    if (!g_hash_table_add(import->reported,
+                          text_format(import, "%p %s %s", (void *)child, key, text)))
         return;
     struct import_loss *loss = import_allocate(import, sizeof *loss);
     *loss = (struct import_loss){kind, child, text_format(import, "%.80s", key), text, false};
@@ -149,7 +150,7 @@ void draft_note_inherited(struct draft *child)
                "with --env NAME, and check user");
 }
 
-bool draft_takes_default(struct draft *child, const char *key, const char *difference)
+bool draft_keeps_default(struct draft *child, const char *key, const char *difference)
 {
     if (child->import->options->defaults) return true;
     draft_lose(child, LOSS_NOTE, key, "%s; --defaults keeps %s's way", difference, child->format);

@@ -3,12 +3,12 @@
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
 
-static void take_options(struct draft *child, const cJSON *environment)
+static void convert_options(struct draft *child, const cJSON *environment)
 {
     struct import *import = child->import;
     for (char **given = import->options->env; given != NULL && *given != NULL; given++) {
         const char *name = text_format(import, "%.*s", (int)strcspn(*given, "="), *given);
-        const char *value = json_text(environment, name);
+        const char *value = json_string(environment, name);
         if (value == NULL || !text_matches(name, "^\\w+$"))
             import_fail(import, "--env: the variable '%s' is not set", name);
         /* A container inherits nothing, and the file's own value wins. */
@@ -24,7 +24,7 @@ static void take_options(struct draft *child, const cJSON *environment)
 
 static bool is_temporary_daemon(const struct draft *child)
 {
-    return !child->is_job && text_among(json_text(child->spec, "restart"), "temporary");
+    return !child->is_job && text_among(json_string(child->spec, "restart"), "temporary");
 }
 
 /* To its source, "no restart" speaks of a crash alone. */
@@ -166,7 +166,7 @@ void import_finish(struct import *import)
     const cJSON *environment = import_environment(import);
     for (guint i = 0; i < import->children->len && import->error == NULL; i++) {
         struct draft *child = import->children->pdata[i];
-        take_options(child, environment);
+        convert_options(child, environment);
         judge_restart(child);
         validate(child);
         if (!child->left_out) claim_names(child, names);

@@ -101,8 +101,8 @@ static const char *format_of_entry(struct import *import, const char *path)
 
 static void read_directory(struct import *import, const char *directory)
 {
-    const char *asked = import->options->format;
-    const struct format *only = asked == NULL ? NULL : format_named(import, asked);
+    const char *requested = import->options->format;
+    const struct format *only = requested == NULL ? NULL : format_named(import, requested);
     const cJSON *entries = file_find(import, directory, "*");
     for (const cJSON *entry = tree_first(entries); entry != NULL; entry = entry->next) {
         const char *path = entry->valuestring;

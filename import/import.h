@@ -67,7 +67,7 @@ struct import {
     GPtrArray *children; /* struct draft */
     /* Private: */
     GPtrArray *losses, *memory, *trees;
-    GHashTable *said;
+    GHashTable *reported;
     size_t bytes;
     const char *format, *path; /* being read */
 };

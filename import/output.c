@@ -72,7 +72,7 @@ static void write_fields(GString *yaml, const struct draft *child, const cJSON *
     for (const cJSON *item = map->child; item != NULL; item = item->next) {
         g_autofree char *field = g_strconcat(prefix, item->string, NULL);
         g_autofree char *below = g_strconcat(field, ".", NULL);
-        g_autofree char *reason = g_strndup(json_text(child->reasons, field), COMMENT_BYTES);
+        g_autofree char *reason = g_strndup(json_string(child->reasons, field), COMMENT_BYTES);
         bool is_map = cJSON_IsObject(item) && item->child != NULL;
         bool is_list = cJSON_IsArray(item) && cJSON_IsObject(item->child);
         g_string_append_printf(yaml, "%*s", indent, strcmp(field, "name") == 0 ? "- " : "");
@@ -145,7 +145,7 @@ static cJSON *merge_rows(struct import *import, const cJSON *rows, const char *c
             g_hash_table_insert(lists, key, cJSON_AddArrayToObject(rest, column));
             cJSON_AddItemToArray(merged, rest);
         }
-        list_append(g_hash_table_lookup(lists, key), json_text(row, column));
+        list_append(g_hash_table_lookup(lists, key), json_string(row, column));
     }
     for (cJSON *row = merged->child; row != NULL; row = row->next)
         map_set(row, column, list_join(import, json_member(row, column), ", "));
@@ -173,9 +173,9 @@ const char *import_losses_text(struct import *import)
     const cJSON *rows = merge_rows(import, merge_rows(import, loss_rows(import), "key"), "child");
     GString *text = g_string_new(NULL);
     for (const cJSON *row = rows->child; row != NULL; row = row->next) {
-        g_string_append_printf(text, "%s: %s: %s: %s\n", json_text(row, "kind"),
-                               json_text(row, "child"), json_text(row, "key"),
-                               json_text(row, "text"));
+        g_string_append_printf(text, "%s: %s: %s: %s\n", json_string(row, "kind"),
+                               json_string(row, "child"), json_string(row, "key"),
+                               json_string(row, "text"));
     }
     return text_keep(import, g_string_free(text, FALSE));
 }

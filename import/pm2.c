@@ -81,10 +81,10 @@ static const char *interpreter_of(struct import *import, const char *script)
     return content != NULL && strlen(content->str) == content->len ? "node" : "none";
 }
 
-static void take_command(struct draft *child, const cJSON *app)
+static void convert_command(struct draft *child, const cJSON *app)
 {
     struct import *import = child->import;
-    const char *script = json_text(app, "script"), *given = json_text(app, "cwd");
+    const char *script = json_string(app, "script"), *given = json_string(app, "cwd");
     const char *cwd = path_from(import, import->machine->directory, given ?: ".");
     cJSON *words = list_new(import);
     if (strchr(script, ' ') != NULL) {
@@ -94,7 +94,8 @@ static void take_command(struct draft *child, const cJSON *app)
     } else {
         bool in_path = strpbrk(script, "/.") == NULL && !file_exists(import, cwd, script);
         const char *program = in_path ? script : path_from(import, cwd, script);
-        const char *interpreter = json_text(app, "interpreter") ?: interpreter_of(import, program);
+        const char *interpreter =
+            json_string(app, "interpreter") ?: interpreter_of(import, program);
         if (strcmp(interpreter, "none") != 0) {
             list_append(words, interpreter);
             list_extend(words, get_words(import, app, "node_args"));
@@ -117,7 +118,7 @@ static void take_command(struct draft *child, const cJSON *app)
     draft_set_text(child, "user", user, "user and gid");
 }
 
-static void take_environment(struct draft *child, const cJSON *app, int instance)
+static void convert_environment(struct draft *child, const cJSON *app, int instance)
 {
     struct import *import = child->import;
     cJSON *given = map_new(import), *env = map_new(import);
@@ -134,18 +135,18 @@ static void take_environment(struct draft *child, const cJSON *app, int instance
     if (get(import, app, "port") != NULL) map_set(env, "PORT", get(import, app, "port"));
     if (text_matches(list_text(json_member(child->spec, "command"), 0), "python[^/]*$"))
         map_set(env, "PYTHONUNBUFFERED", "1");
-    const char *counted = json_text(app, "increment_var");
+    const char *counted = json_string(app, "increment_var");
     if (counted != NULL) {
-        double first = text_integer(json_text(env, counted), 10);
+        double first = text_integer(json_string(env, counted), 10);
         map_set(env, counted, text_format(import, "%.0f", (isnan(first) ? 0 : first) + instance));
     }
-    map_set(env, json_text(app, "instance_var") ?: "NODE_APP_INSTANCE",
+    map_set(env, json_string(app, "instance_var") ?: "NODE_APP_INSTANCE",
             text_format(import, "%d", instance));
     draft_set(child, "env", env, "env as text, and what pm2 adds for the instance");
     draft_note_inherited(child);
 }
 
-static void take_life(struct draft *child, const cJSON *app)
+static void convert_life(struct draft *child, const cJSON *app)
 {
     static const char growing[] = "exp_backoff_restart_delay";
     struct import *import = child->import;
@@ -175,7 +176,7 @@ static void take_life(struct draft *child, const cJSON *app)
     else draft_set_number(child, "shutdown_ms", 1600, "pm2's default for kill_timeout");
     const cJSON *tree = json_member(app, "treekill");
     if (tree != NULL ? cJSON_IsTrue(tree)
-                     : draft_takes_default(child, "treekill",
+                     : draft_keeps_default(child, "treekill",
                                            "pm2 signals all processes, brood the main one first"))
         draft_set_text(child, "stop_mode", "all", "treekill");
     if (cJSON_IsFalse(json_member(app, "autostart"))) draft_leave_out(child, "autostart");
@@ -185,10 +186,10 @@ static void take_life(struct draft *child, const cJSON *app)
 static void judge_cluster(struct draft *child, const cJSON *app)
 {
     const cJSON *command = json_member(child->spec, "command");
-    const char *mode = json_text(app, "exec_mode");
+    const char *mode = json_string(app, "exec_mode");
     bool cluster = mode != NULL ? g_str_has_prefix(mode, "cluster")
                                 : text_matches(list_text(command, 0), "(node|bun)$");
-    if (!cluster || text_matches(json_text(app, "increment_var"), "PORT")) return;
+    if (!cluster || text_matches(json_string(app, "increment_var"), "PORT")) return;
     bool has_port = json_member(json_member(child->spec, "env"), "PORT") != NULL ||
                     text_matches(list_join(child->import, command, " "), " --port\\b");
     draft_lose(child, has_port ? LOSS_REFUSED : LOSS_LOST, "instances",
@@ -202,7 +203,7 @@ static void read_app(struct import *import, cJSON *app)
         cJSON *value = cJSON_DetachItemViaPointer(app, json_member(app, aliases[i][0]));
         if (value != NULL) json_put(app, aliases[i][1], value);
     }
-    const char *script = json_text(app, "script");
+    const char *script = json_string(app, "script");
     if (script == NULL) {
         import_fail(import, "the app '%s' has no script", get(import, app, "name") ?: "");
         return;
@@ -210,16 +211,16 @@ static void read_app(struct import *import, cJSON *app)
     const char **stem = text_match(import, path_name(script), "^(.+)\\.");
     const char *name = get(import, app, "name") ?: stem != NULL ? stem[1] : path_name(script);
     /* Any word counts as 0, "max" among them. */
-    double asked = (double)g_ascii_strtoll(get(import, app, "instances") ?: "1", NULL, 10);
-    double count = asked > 0 ? asked : MAX(import->machine->processors + asked, 1);
+    double requested = (double)g_ascii_strtoll(get(import, app, "instances") ?: "1", NULL, 10);
+    double count = requested > 0 ? requested : MAX(import->machine->processors + requested, 1);
     for (int i = 0; i < count && import->error == NULL; i++) {
         struct draft *child =
             draft_new(import, count > 1 ? text_format(import, "%s-%d", name, i) : name);
-        take_command(child, app);
-        take_environment(child, app, i);
-        take_life(child, app);
+        convert_command(child, app);
+        convert_environment(child, app, i);
+        convert_life(child, app);
         if (count > 1) judge_cluster(child, app);
-        if (asked <= 0)
+        if (requested <= 0)
             draft_lose(child, LOSS_NOTE, "instances", "counted by this machine's processors");
         for (const cJSON *item = app->child; item != NULL; item = item->next)
             if (!cJSON_IsFalse(item)) draft_lose_by_rule(child, rules, item->string);

@@ -115,8 +115,8 @@ void procfile_read(struct import *import, const char *text)
     const char **set_formation =
         text_match(import, settings, "(?m)^formation: *[\"']?([\\w=, -]+)");
     const char *formation = import->options->formation ?: set_formation ? set_formation[1] : NULL;
-    const char *inherited = json_text(import_environment(import), "PORT");
-    double port = text_integer(set_port ? set_port[1] : json_text(env, "PORT") ?: inherited, 10);
+    const char *inherited = json_string(import_environment(import), "PORT");
+    double port = text_integer(set_port ? set_port[1] : json_string(env, "PORT") ?: inherited, 10);
     if (isnan(port)) port = FIRST_PORT;
     for (const cJSON *line = text_lines(import, text)->child; line != NULL && !import->error;
          line = line->next) {

@@ -18,13 +18,13 @@ void import_begin(struct import *import)
     import->losses = g_ptr_array_new();
     import->memory = g_ptr_array_new_with_free_func(g_free);
     import->trees = g_ptr_array_new_with_free_func(delete_tree);
-    import->said = g_hash_table_new(g_str_hash, g_str_equal);
+    import->reported = g_hash_table_new(g_str_hash, g_str_equal);
     import->path = "import";
 }
 
 void import_end(struct import *import)
 {
-    g_hash_table_unref(import->said);
+    g_hash_table_unref(import->reported);
     g_ptr_array_unref(import->trees);
     g_ptr_array_unref(import->memory);
     g_ptr_array_unref(import->losses);

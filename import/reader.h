@@ -32,7 +32,7 @@ void import_charge(struct import *import, size_t bytes);
 bool import_allows(struct import *import, size_t items);
 void *import_allocate(struct import *import, size_t size); /* zeroed */
 
-char *text_keep(struct import *import, char *text); /* takes it over; NULL stays NULL */
+char *text_keep(struct import *import, char *text); /* takes ownership; NULL stays NULL */
 char *text_format(struct import *import, const char *format, ...) G_GNUC_PRINTF(2, 3);
 char *text_strip(struct import *import, const char *text);
 cJSON *text_split(struct import *import, const char *text, const char *separators); /* none empty */
@@ -117,7 +117,7 @@ void draft_leave_out(struct draft *child, const char *key);
 void draft_note_inherited(struct draft *child);
 /* Whether to write a default of the source that brood does not share; if not, notes `difference`.
  */
-bool draft_takes_default(struct draft *child, const char *key, const char *difference);
+bool draft_keeps_default(struct draft *child, const char *key, const char *difference);
 
 /* What it means that settings are not imported. A table ends with a row for "*". */
 struct loss_rule {

@@ -102,7 +102,7 @@ static void compare_commands(struct unit *unit, const char *shown, const char *k
     for (const cJSON *command = unit_commands(unit, key)->child; command; command = command->next) {
         const cJSON *words = json_member(command, "command");
         const char *program = list_text(words, 0);
-        list_append(written, text_format(import, "%s%s", json_text(command, "argv0") ?: program,
+        list_append(written, text_format(import, "%s%s", json_string(command, "argv0") ?: program,
                                          list_join(import, words, " ") + strlen(program)));
     }
     if (cJSON_Compare(loaded, written, true)) return;

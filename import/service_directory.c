@@ -17,7 +17,7 @@ static const struct {
 };
 
 /* The variables in the directory that `run` gives to chpst -e, envdir or s6-envdir. */
-static void take_environment(struct draft *child)
+static void convert_environment(struct draft *child)
 {
     struct import *import = child->import;
     g_autoptr(GString) run = import->machine->read(path_from(import, child->path, "run"), NULL);
@@ -41,7 +41,7 @@ static void take_environment(struct draft *child)
     draft_set(child, "env", env, text_format(import, "%s, which run reads again", use[1]));
 }
 
-static void take_s6(struct draft *child)
+static void convert_s6(struct draft *child)
 {
     struct import *import = child->import;
     const char *signal = file_optional(import, child->path, "down-signal") ?: "";
@@ -65,12 +65,12 @@ void service_directory_read(struct import *import, const char *text G_GNUC_UNUSE
     if (is_s6) list_append(command, name);
     draft_set(child, "command", command, text_format(import, "as %s starts it", format));
     draft_set_text(child, "cwd", child->path, "the service directory");
-    take_environment(child);
+    convert_environment(child);
     draft_note_inherited(child);
     draft_set_text(child, "restart", "permanent", "whatever its exit code");
     draft_set_delay(child, 1000, "one start a second at most");
     draft_set_number(child, "shutdown_ms", -1, text_format(import, "%s never kills", format));
-    if (is_s6) take_s6(child);
+    if (is_s6) convert_s6(child);
     draft_lose(child, LOSS_NOTE, "run", "%s lets subprocesses outlive it; brood ends them", format);
     for (size_t i = 0; i < G_N_ELEMENTS(extras); i++) {
         if (!text_among(format, extras[i].formats)) continue;

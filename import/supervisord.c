@@ -52,7 +52,7 @@ static void parse(struct import *import, cJSON *file, const char *path, const ch
         size_t indent = strspn(item->valuestring, BLANKS);
         if (*line == '\0') continue;
         if (key != NULL && indent > key_indent) {
-            map_set(section, key, text_format(import, "%s\n%s", json_text(section, key), line));
+            map_set(section, key, text_format(import, "%s\n%s", json_string(section, key), line));
         } else if ((parts = text_match(import, line, "^\\[(.+)\\]")) != NULL) {
             section = json_member(file, parts[1]) ?: cJSON_AddObjectToObject(file, parts[1]);
             key = NULL;
@@ -77,7 +77,7 @@ static size_t expand_name(const struct section *section, const char *key, const 
 {
     struct import *import = section->import;
     const char **parts = text_match(import, at, "^%\\(([^)]*)\\)([-0]?)(\\d{0,2})([sdi])");
-    const char *value = parts == NULL ? NULL : json_text(section->names, parts[1]);
+    const char *value = parts == NULL ? NULL : json_string(section->names, parts[1]);
     if (value == NULL) {
         refuse(section, key,
                parts == NULL ? "a % must be doubled, or begin %(name)s"
@@ -113,8 +113,8 @@ static const char *expand(const struct section *section, const char *key, const 
 
 static const char *raw(const struct section *section, const char *key)
 {
-    return json_text(json_member(section->file, section->name), key)
-               ?: json_text(json_member(section->file, "DEFAULT"), key);
+    return json_string(json_member(section->file, section->name), key)
+               ?: json_string(json_member(section->file, "DEFAULT"), key);
 }
 
 static const char *get(const struct section *section, const char *key)
@@ -201,8 +201,8 @@ static cJSON *read_environment(const struct section *section, const char *text)
 
 /* ---------------------------------------------------------------- programs */
 
-static void take_process(struct draft *child, const struct section *program,
-                         const struct section *global)
+static void convert_process(struct draft *child, const struct section *program,
+                            const struct section *global)
 {
     struct import *import = child->import;
     /* supervisord takes its own directory and umask only when it goes into the background. */
@@ -229,7 +229,7 @@ static void take_process(struct draft *child, const struct section *program,
     if (files > 1024) draft_set_rlimit(child, "nofile", files, files, why(global, "minfds"));
 }
 
-static void take_life(struct draft *child, const struct section *program)
+static void convert_life(struct draft *child, const struct section *program)
 {
     const char *policy = policies[(int)get_number(program, "autorestart", as_policy, 2)];
     double start_ms = 1000 * get_number(program, "startsecs", as_integer, 1);
@@ -260,7 +260,7 @@ static void take_life(struct draft *child, const struct section *program)
     if (get_number(program, "autostart", as_boolean, 1) == 0) draft_leave_out(child, "autostart");
 }
 
-static void take_logs(struct draft *child, const struct section *program)
+static void convert_logs(struct draft *child, const struct section *program)
 {
     static const char size_key[] = "stdout_logfile_maxbytes", keep_key[] = "stdout_logfile_backups";
     bool defaults = child->import->options->defaults;
@@ -277,7 +277,7 @@ static struct draft *read_process(const struct section *program, const struct se
     struct import *import = program->import;
     cJSON *env = tree_copy(import, global_env);
     map_extend(env, read_environment(program, get(program, "environment")));
-    const char *name = get(program, "process_name") ?: json_text(program->names, "program_name");
+    const char *name = get(program, "process_name") ?: json_string(program->names, "program_name");
     struct draft *child = draft_new(import, name);
     const char *command = get(program, "command") ?: "";
     cJSON *words = words_split(import, &command, QUOTING_SHLEX);
@@ -286,13 +286,13 @@ static struct draft *read_process(const struct section *program, const struct se
     draft_set(child, "command", words, "command=, split without a shell");
     if (import->options->defaults) {
         map_set(env, "SUPERVISOR_PROCESS_NAME", name);
-        map_set(env, "SUPERVISOR_GROUP_NAME", json_text(program->names, "group_name"));
+        map_set(env, "SUPERVISOR_GROUP_NAME", json_string(program->names, "group_name"));
     }
     draft_set(child, "env", env, "environment=");
     draft_note_inherited(child);
-    take_process(child, program, global);
-    take_life(child, program);
-    take_logs(child, program);
+    convert_process(child, program, global);
+    convert_life(child, program);
+    convert_logs(child, program);
     for (const cJSON *key = json_member(program->file, program->name)->child; key; key = key->next)
         draft_lose_by_rule(child, rules, key->string);
     return child;

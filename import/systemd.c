@@ -10,7 +10,7 @@ static const char confinement[] =
 static const char less_confined[] = "it runs without; brood's sandbox has no such setting";
 static const char no_socket[] = "brood passes no sockets; make the program listen by itself";
 
-/* For the lines that nothing below asks for. */
+/* For the lines that nothing below reads. */
 static const struct loss_rule rules[] = {
     {"X-* Documentation SourcePath DefaultDependencies Syslog* GuessMainPID NonBlocking BusName "
      "CPUAccounting MemoryAccounting TasksAccounting IOAccounting IPAccounting IgnoreOnIsolate "
@@ -56,13 +56,13 @@ static cJSON *read_environment(struct unit *unit)
             draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
                        "it only applies to Environment=; put env -u in front of the command");
         }
-        if (*parts[2] == '\0' || g_strcmp0(json_text(env, parts[1]), parts[3]) == 0)
+        if (*parts[2] == '\0' || g_strcmp0(json_string(env, parts[1]), parts[3]) == 0)
             cJSON_DeleteItemFromObjectCaseSensitive(env, parts[1]);
     }
     return env;
 }
 
-static void take_environment_files(struct unit *unit)
+static void convert_environment_files(struct unit *unit)
 {
     static const char key[] = "EnvironmentFile";
     struct import *import = unit->import;
@@ -107,7 +107,7 @@ static const char *home_of(struct unit *unit, const char *user)
     return NULL;
 }
 
-static void take_user(struct unit *unit)
+static void convert_user(struct unit *unit)
 {
     struct draft *child = unit->child;
     struct unit_value user = unit_text(unit, "User"), group = unit_text(unit, "Group");
@@ -136,8 +136,8 @@ static void take_user(struct unit *unit)
     draft_set_text(child, "cwd", cwd.text, cwd.why);
 }
 
-static void take_number(struct unit *unit, const char *field, const char *key, double min,
-                        double max)
+static void convert_number(struct unit *unit, const char *field, const char *key, double min,
+                           double max)
 {
     struct unit_value value = unit_number(unit, key, unit_integer, 0);
     if (value.number < min || value.number > max)
@@ -150,13 +150,13 @@ static const char *mode_text(struct unit *unit, struct unit_value mode)
     return mode.text == NULL ? NULL : text_format(unit->import, "%04o", (unsigned)mode.number);
 }
 
-static void take_attributes(struct unit *unit)
+static void convert_attributes(struct unit *unit)
 {
     struct import *import = unit->import;
     struct unit_value mask = unit_number(unit, "UMask", unit_mode, NAN);
     draft_set_text(unit->child, "umask", mode_text(unit, mask), mask.why);
-    take_number(unit, "process.nice", "Nice", -20, 19);
-    take_number(unit, "process.oom_score_adjust", "OOMScoreAdjust", -1000, 1000);
+    convert_number(unit, "process.nice", "Nice", -20, 19);
+    convert_number(unit, "process.oom_score_adjust", "OOMScoreAdjust", -1000, 1000);
     g_autofree char *capabilities =
         g_ascii_strup(list_join(import, unit_words(unit, "AmbientCapabilities"), " "), -1);
     if (strchr(capabilities, '~') != NULL) {
@@ -168,7 +168,7 @@ static void take_attributes(struct unit *unit)
     }
 }
 
-static void take_directories(struct unit *unit)
+static void convert_directories(struct unit *unit)
 {
     static const char *const types[] = {"Runtime", "State", "Cache", "Logs", "Configuration"};
     struct import *import = unit->import;
@@ -211,7 +211,7 @@ static cJSON *read_paths(struct unit *unit, const char *keys)
     return paths;
 }
 
-static void take_sandbox(struct unit *unit)
+static void convert_sandbox(struct unit *unit)
 {
     struct draft *child = unit->child;
     if (unit_flag(unit, "NoNewPrivileges"))
@@ -249,7 +249,7 @@ static double parse_rlimit(const char *name, const char *text)
     return is_nice_value ? 20 - text_integer(text, 10) : text_integer(text, 0);
 }
 
-static void take_rlimit(struct unit *unit, const char *name)
+static void convert_rlimit(struct unit *unit, const char *name)
 {
     struct import *import = unit->import;
     const char *key = text_format(import, "Limit%s", text_keep(import, g_ascii_strup(name, -1)));
@@ -270,7 +270,7 @@ static void take_rlimit(struct unit *unit, const char *name)
     if (why != NULL) draft_set_rlimit(unit->child, name, soft, hard, why);
 }
 
-static void take_limits(struct unit *unit)
+static void convert_limits(struct unit *unit)
 {
     static const struct {
         const char *key, *field;
@@ -290,7 +290,7 @@ static void take_limits(struct unit *unit)
     }
     for (const cJSON *name = text_split(unit->import, RLIMIT_NAMES, " ")->child; name;
          name = name->next)
-        take_rlimit(unit, name->valuestring);
+        convert_rlimit(unit, name->valuestring);
 }
 
 /* ------------------------------------------------- start, restart and stop */
@@ -303,7 +303,7 @@ static struct unit_value read_timeout(struct unit *unit, const char *keys, doubl
     return value;
 }
 
-static void take_start(struct unit *unit, struct unit_value type, struct unit_value timeout)
+static void convert_start(struct unit *unit, struct unit_value type, struct unit_value timeout)
 {
     struct draft *child = unit->child;
     struct unit_value pid_file = unit_text(unit, "PIDFile");
@@ -337,14 +337,14 @@ static void take_start(struct unit *unit, struct unit_value type, struct unit_va
     }
 }
 
-static void take_successes(struct unit *unit, bool transient)
+static void convert_successes(struct unit *unit, bool transient)
 {
     static const char key[] = "SuccessExitStatus";
     struct import *import = unit->import;
     struct draft *child = unit->child;
     cJSON *codes = text_split(import, "0", " "), *signals = list_new(import);
     if (transient && !child->is_job &&
-        draft_takes_default(child, "Restart",
+        draft_keeps_default(child, "Restart",
                             "brood also restarts it after SIGHUP, SIGINT, SIGTERM or SIGPIPE"))
         signals = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
     for (const cJSON *word = unit_words(unit, key)->child; word != NULL; word = word->next) {
@@ -362,7 +362,7 @@ static void take_successes(struct unit *unit, bool transient)
     draft_set(child, "success_signals", signals, "a clean end to systemd");
 }
 
-static void take_start_limit(struct unit *unit, bool restarts, double delay_ms)
+static void convert_start_limit(struct unit *unit, bool restarts, double delay_ms)
 {
     struct draft *child = unit->child;
     struct unit_value window =
@@ -371,7 +371,7 @@ static void take_start_limit(struct unit *unit, bool restarts, double delay_ms)
     if (!restarts || window.number == 0 || burst.number <= 0) return;
     if (window.text == NULL && burst.text == NULL &&
         (delay_ms * burst.number >= window.number ||
-         !draft_takes_default(
+         !draft_keeps_default(
              child, "StartLimitBurst",
              "systemd gives up after 5 starts in 10 s, brood backs off and goes on")))
         return;
@@ -389,7 +389,7 @@ static void take_start_limit(struct unit *unit, bool restarts, double delay_ms)
     map_set(child->reasons, "max_seconds", window.why);
 }
 
-static void take_restart(struct unit *unit)
+static void convert_restart(struct unit *unit)
 {
     struct draft *child = unit->child;
     struct unit_value restart = unit_choice(
@@ -409,14 +409,14 @@ static void take_restart(struct unit *unit)
                    "brood has no %s, and restarts after any failure; see success_exit_codes",
                    restart.text);
     }
-    take_successes(unit, restarts && !always);
+    convert_successes(unit, restarts && !always);
     struct unit_value delay = unit_number(unit, "RestartSec", unit_ms, 100);
     if (delay.text != NULL || (restarts && unit->import->options->defaults))
         draft_set_delay(child, delay.number, delay.why);
-    take_start_limit(unit, restarts, delay.number);
+    convert_start_limit(unit, restarts, delay.number);
 }
 
-static void take_stop(struct unit *unit, struct unit_value timeout)
+static void convert_stop(struct unit *unit, struct unit_value timeout)
 {
     struct draft *child = unit->child;
     struct unit_value kills = unit_number(unit, "SendSIGKILL", unit_boolean, 1);
@@ -430,7 +430,7 @@ static void take_stop(struct unit *unit, struct unit_value timeout)
         draft_lose(child, LOSS_LOST, "KillMode",
                    "no process outlives a child; sessions and jobs that it started end with it");
     } else if (mode.text != NULL ? text_among(mode.text, "control-group")
-                                 : draft_takes_default(
+                                 : draft_keeps_default(
                                        child, "KillMode",
                                        "systemd signals all processes, brood the main one first")) {
         draft_set_text(child, "stop_mode", "all", mode.why);
@@ -453,7 +453,7 @@ static void judge_streams(struct unit *unit)
     }
 }
 
-static void take_relations(struct unit *unit)
+static void convert_relations(struct unit *unit)
 {
     struct import *import = unit->import;
     struct draft *child = unit->child;
@@ -514,19 +514,19 @@ void unit_convert(struct unit *unit)
     struct unit_value stop = read_timeout(unit, "TimeoutStopSec TimeoutSec", UNIT_TIMEOUT_MS);
     const cJSON *env = read_environment(unit);
     draft_set_text(child, "description", unit_text(unit, "Description").text, "Description=");
-    unit_take_commands(unit, env, start.number, stop.number);
+    unit_convert_commands(unit, env, start.number, stop.number);
     draft_set(child, "env", env, "Environment=");
-    take_environment_files(unit);
-    take_user(unit);
-    take_attributes(unit);
-    take_directories(unit);
-    take_sandbox(unit);
-    take_limits(unit);
-    take_start(unit, type, start);
-    take_restart(unit);
-    take_stop(unit, stop);
+    convert_environment_files(unit);
+    convert_user(unit);
+    convert_attributes(unit);
+    convert_directories(unit);
+    convert_sandbox(unit);
+    convert_limits(unit);
+    convert_start(unit, type, start);
+    convert_restart(unit);
+    convert_stop(unit, stop);
     judge_streams(unit);
-    take_relations(unit);
+    convert_relations(unit);
     judge_unused(unit);
 }
 

@@ -8,7 +8,7 @@
 struct unit_line {
     const char *section, *key, *value;
     const char *place; /* "override.conf:3" */
-    bool used;         /* something has asked for it; the other lines are losses */
+    bool used;         /* something has read it; the other lines are losses */
     struct unit_line *next;
 };
 
@@ -72,7 +72,7 @@ bool unit_flag(struct unit *unit, const char *key);
 /* Of ExecStart= or its kin: a list of {"prefixes": "-+", "command": […], "argv0": with @}. */
 cJSON *unit_commands(struct unit *unit, const char *key);
 /* Sets command, hooks and reload. Times are in milliseconds. */
-void unit_take_commands(struct unit *unit, const cJSON *env, double start_ms, double stop_ms);
+void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms, double stop_ms);
 
 /* --------------------------------------------------------------- systemd.c */
 

@@ -74,7 +74,7 @@ cJSON *unit_commands(struct unit *unit, const char *key)
 
 static bool has_prefix(const cJSON *command, const char *prefix)
 {
-    return strstr(json_text(command, "prefixes"), prefix) != NULL;
+    return strstr(json_string(command, "prefixes"), prefix) != NULL;
 }
 
 /* --------------------------------------------------------------- variables */
@@ -165,8 +165,8 @@ static void add_hooks(struct unit *unit, cJSON *hooks, const cJSON *commands, do
     }
 }
 
-static void take_hooks(struct unit *unit, const cJSON *all, const char *field, const char *from,
-                       double timeout_ms)
+static void convert_hooks(struct unit *unit, const cJSON *all, const char *field, const char *from,
+                          double timeout_ms)
 {
     struct import *import = unit->import;
     cJSON *hooks = list_new(import), *used = list_new(import);
@@ -211,7 +211,7 @@ static const char *script_of(struct import *import, const cJSON *commands)
 }
 
 /* Leaves in `commands` those that must run as hooks before it. */
-static void take_main(struct unit *unit, cJSON *commands, bool on_node)
+static void convert_main(struct unit *unit, cJSON *commands, bool on_node)
 {
     struct import *import = unit->import;
     struct draft *child = unit->child;
@@ -260,7 +260,7 @@ static bool check_starts(struct unit *unit, cJSON *all)
     return !child->left_out;
 }
 
-void unit_take_commands(struct unit *unit, const cJSON *env, double start_ms, double stop_ms)
+void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms, double stop_ms)
 {
     struct draft *child = unit->child;
     cJSON *all = map_new(unit->import);
@@ -280,18 +280,19 @@ void unit_take_commands(struct unit *unit, const cJSON *env, double start_ms, do
     for (const cJSON *list = all->child; list != NULL; list = list->next)
         for (cJSON *command = list->child; command != NULL; command = command->next)
             resolve(unit, list->string, command, on_node ? NULL : variables);
-    take_main(unit, json_member(all, "ExecStart"), on_node);
+    convert_main(unit, json_member(all, "ExecStart"), on_node);
     if (on_node) draft_set_true(child, "process.expand_variables", "only the node has the values");
-    take_hooks(unit, all, "hooks.before_start", "ExecCondition ExecStartPre ExecStart", start_ms);
-    take_hooks(unit, all, "hooks.after_start", "ExecStartPost", start_ms);
+    convert_hooks(unit, all, "hooks.before_start", "ExecCondition ExecStartPre ExecStart",
+                  start_ms);
+    convert_hooks(unit, all, "hooks.after_start", "ExecStartPost", start_ms);
     if (unit_flag(unit, "RemainAfterExit")) {
         draft_lose(child, LOSS_LOST, "RemainAfterExit",
                    "a child ends with its program, and so does all it left running. ExecStop= and "
                    "ExecStopPost= are left out; run them as a job of their own");
     } else {
-        take_hooks(unit, all, "hooks.stop", "ExecStop", stop_ms);
-        take_hooks(unit, all, "hooks.after_stop", "ExecStopPost", stop_ms);
+        convert_hooks(unit, all, "hooks.stop", "ExecStop", stop_ms);
+        convert_hooks(unit, all, "hooks.after_stop", "ExecStopPost", stop_ms);
     }
-    take_hooks(unit, all, "reload.commands", "ExecReload", start_ms);
+    convert_hooks(unit, all, "reload.commands", "ExecReload", start_ms);
     draft_set_text(child, "reload.signal", signal, "ExecReload=");
 }

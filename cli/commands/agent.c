@@ -19,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define STOP_WITHIN_DEFAULT_MS 600000 /* what databases ask for at most */
+#define STOP_WITHIN_DEFAULT_MS 600000 /* the most that databases need */
 
 static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
@@ -98,7 +98,7 @@ static const char *find_connection_fault(void)
            "messages: give --tls-ca, or --insecure";
 }
 
-/* `*watch` stays NULL without TLS. False after a sentence about what is wrong with the files. */
+/* `*watch` stays NULL without TLS. False after an error message. */
 static bool open_tls(struct tls_watch **watch)
 {
     const struct tls_files files = {.authority = options.tls_ca,
@@ -188,7 +188,7 @@ static bool prepare_options(void)
 #define TOKEN_FILE "node-token"
 /* The cluster may have accepted this token although its response was lost. */
 #define OFFERED_FILE "node-token.offered"
-#define ASK_MS 3000
+#define VERIFY_TIMEOUT_MS 3000
 #define PAUSE_US 1000000
 
 /* `*secret`, for g_free, stays NULL if the node has not joined by a token. */
@@ -198,37 +198,38 @@ static bool node_token_read(const char *data_dir, char **secret)
     return token_read_file(path, false, secret);
 }
 
-/* EXIT_DONE: it is this node's token. EXIT_DENIED: it is not. Otherwise nobody could say. */
-static int ask_about(const char *node, const char *secret)
+/* EXIT_DONE: it is this node's token. EXIT_DENIED: it is not. Otherwise it is not known. */
+static int verify_token(const char *node, const char *secret)
 {
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open_as(secret, &exit_code);
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     if (api == NULL) return exit_code;
-    api_limit(api, ASK_MS);
-    if (!api_get(api, "/v1/tokens/self", &reply)) return reply.exit_code;
-    return json_is(reply.json, "kind", "node") && json_is(reply.json, "name", node) ? EXIT_DONE
-                                                                                    : EXIT_DENIED;
+    api_limit(api, VERIFY_TIMEOUT_MS);
+    if (!api_get(api, "/v1/tokens/self", &response)) return response.exit_code;
+    return json_is(response.json, "kind", "node") && json_is(response.json, "name", node)
+               ? EXIT_DONE
+               : EXIT_DENIED;
 }
 
 static int offer(const char *node, const char *join_token, const char *secret)
 {
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open_as(join_token, &exit_code);
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     g_autofree char *path = api_path("/v1/agents/", node, "/join");
     if (api == NULL) return exit_code;
-    while (
-        !token_submit(api, path, (Brood__TokenRequest)BROOD__TOKEN_REQUEST__INIT, secret, &reply)) {
+    while (!token_submit(api, path, (Brood__TokenRequest)BROOD__TOKEN_REQUEST__INIT, secret,
+                         &response)) {
         /* An earlier attempt may have used the join token up. */
-        int known =
-            reply.status >= 400 && reply.status < 500 ? ask_about(node, secret) : EXIT_FAILED;
+        int known = response.status >= 400 && response.status < 500 ? verify_token(node, secret)
+                                                                    : EXIT_FAILED;
         if (known == EXIT_DONE) break;
         if (known == EXIT_DENIED)
-            return command_fail(reply.exit_code,
+            return command_fail(response.exit_code,
                                 "cannot join: %s; 'brood token join %s' makes a new join token",
-                                reply.error, node);
-        g_warning("waiting to join: %s", reply.error);
+                                response.error, node);
+        g_warning("waiting to join: %s", response.error);
         g_usleep(PAUSE_US);
     }
     return EXIT_DONE;
@@ -268,10 +269,10 @@ static int node_join(const char *node, const char *data_dir, const char *join_fi
     if (join_file != NULL) {
         if (!token_read_file(join_file, own == NULL, &join_token)) return EXIT_DENIED;
     } else if (variable != NULL && *variable != '\0' &&
-               !token_take(variable, "BROOD_JOIN_TOKEN", &join_token)) {
+               !token_parse(variable, "BROOD_JOIN_TOKEN", &join_token)) {
         return EXIT_DENIED;
     }
-    if (join_token == NULL || (own != NULL && ask_about(node, own) != EXIT_DENIED))
+    if (join_token == NULL || (own != NULL && verify_token(node, own) != EXIT_DENIED))
         return EXIT_DONE;
     return join(node, data_dir, join_token);
 }
@@ -350,7 +351,7 @@ static char **warden_arguments(const char *warden, const char *program)
     return (char **)g_ptr_array_free(arguments, FALSE);
 }
 
-/* Finds both programs; false after a sentence about what is missing. */
+/* Finds both programs; false after an error message. */
 static bool make_warden_arguments(char ***arguments)
 {
     g_autoptr(GError) error = NULL;

@@ -33,18 +33,18 @@ static void print_bytes(const char *bytes, size_t size, void *data)
 }
 
 /* A GET is printed as it comes, since it may have no end. */
-static int ask_and_print(struct api *api, const struct question *question)
+static int send_and_print(struct api *api, const struct api_request *request)
 {
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     struct printed printed = {0};
-    if (strcmp(question->method, "GET") == 0)
-        api_stream(api, question, print_bytes, &printed, &reply);
-    else api_ask(api, question, &reply);
-    if (reply.exit_code != EXIT_DONE || strcmp(question->method, "GET") != 0)
-        print_bytes(reply.body, reply.size, &printed);
+    if (strcmp(request->method, "GET") == 0)
+        api_stream(api, request, print_bytes, &printed, &response);
+    else api_send(api, request, &response);
+    if (response.exit_code != EXIT_DONE || strcmp(request->method, "GET") != 0)
+        print_bytes(response.body, response.size, &printed);
     if (printed.is_json && printed.last != '\n') putchar('\n');
     fflush(stdout);
-    return reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
+    return response.exit_code == EXIT_DONE ? EXIT_DONE : api_fail(&response);
 }
 
 static int run_api(const struct invocation *call)
@@ -60,17 +60,17 @@ static int run_api(const struct invocation *call)
         input = read_standard_input(LIMIT_MANIFEST_BYTES);
         body = input->str;
     }
-    struct question question = {
+    struct api_request request = {
         .method = method,
         .path = full_path,
         .body = body,
         .body_size = input != NULL ? input->len : 0,
         .headers = (const char *const *)options.headers,
-        /* The server may hold back its answer as long as the path asks for: ?wait_ms=,
+        /* The server may delay its response for as long as the query allows: ?wait_ms=,
            ?timeout_ms=. */
         .wait_ms = LIMIT_WAIT_MS,
     };
-    return ask_and_print(call->api, &question);
+    return send_and_print(call->api, &request);
 }
 
 const struct command api_command = {

@@ -40,7 +40,7 @@ static void cell_action(struct table *table, const cJSON *step)
                       : json_is(step, "action", "update") ? 33
                       : json_is(step, "action", "delete") ? 31
                                                           : 0;
-    table_add_coloured(table, json_text(step, "action"), colour);
+    table_add_coloured(table, json_string(step, "action"), colour);
 }
 
 static void cell_restarts(struct table *table, const cJSON *step)
@@ -64,9 +64,10 @@ static void print_plan(const cJSON *report)
     const cJSON *step = NULL, *manifest = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        if (json_text(step, "reason") == NULL) continue;
-        g_string_append_printf(remarks, "%s%s: %s\n", json_text(step, "name"),
-                               json_true(step, "moves") ? " moves" : "", json_text(step, "reason"));
+        if (json_string(step, "reason") == NULL) continue;
+        g_string_append_printf(remarks, "%s%s: %s\n", json_string(step, "name"),
+                               json_true(step, "moves") ? " moves" : "",
+                               json_string(step, "reason"));
     }
     show_table(columns_table(plan_columns, json_member(report, "plan")));
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
@@ -74,8 +75,8 @@ static void print_plan(const cJSON *report)
     cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
     {
         if (json_is(manifest, "supervisor_action", "none")) continue;
-        printf("; supervisor %s: %s", json_text_or_empty(manifest, "supervisor"),
-               json_text_or_empty(manifest, "supervisor_action"));
+        printf("; supervisor %s: %s", json_string_or_empty(manifest, "supervisor"),
+               json_string_or_empty(manifest, "supervisor_action"));
     }
     g_autofree char *left_over = plan_left_over(report);
     printf("%s\n%s%s", options.dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
@@ -103,14 +104,14 @@ static void add_children(cJSON *children, const cJSON *deployment)
     const cJSON *failing = json_member(deployment, "failing"), *step = NULL;
     cJSON_ArrayForEach(step, json_member(deployment, "children"))
     {
-        const char *name = json_text_or_empty(step, "name");
-        g_autofree char *stand_in = g_strconcat(name, STAND_IN_SUFFIX, NULL);
+        const char *name = json_string_or_empty(step, "name");
+        g_autofree char *surge_replica = g_strconcat(name, STAND_IN_SUFFIX, NULL);
         const cJSON *failure = json_named(failing, name);
-        if (failure == NULL) failure = json_named(failing, stand_in);
+        if (failure == NULL) failure = json_named(failing, surge_replica);
         bool stuck = json_is(step, "state", "failed") || json_is(step, "state", "starting");
         add_child(children, name, failure == NULL && !stuck,
-                  json_text_or_empty(failure != NULL ? failure : step, "reason"),
-                  json_text_or_empty(failure, "log_tail"));
+                  json_string_or_empty(failure != NULL ? failure : step, "reason"),
+                  json_string_or_empty(failure, "log_tail"));
     }
 }
 
@@ -123,8 +124,8 @@ static int await_rollouts(struct api *api, cJSON *report, int64_t deadline_ms)
     cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
     {
         cJSON *deployment = NULL;
-        int exit_code = rollout_await(api, json_text_or_empty(manifest, "deployment"), deadline_ms,
-                                      false, &deployment);
+        int exit_code = rollout_await(api, json_string_or_empty(manifest, "deployment"),
+                                      deadline_ms, false, &deployment);
         add_children(children, deployment);
         cJSON_AddItemToArray(deployments, deployment);
         if (exit_code == EXIT_NO_SERVER) return exit_code;
@@ -138,28 +139,28 @@ static bool is_job(const cJSON *child)
     return !json_is(json_member(child, "spec"), "restart", "permanent");
 }
 
-/* `reply` is the job before and afterwards. */
+/* `response` is the job before and afterwards. */
 static int await_job(struct api *api, const char *name, int64_t deadline_ms, cJSON *children,
-                     struct reply *reply)
+                     struct api_response *response)
 {
     struct job job = {.name = name, .timeout_ms = deadline_ms};
     if (deadline_ms != INT64_MAX) job.timeout_ms -= monotonic_ms();
-    int exit_code = job_await(api, &job, reply);
-    if (json_is(reply->json, "state", "completed")) return EXIT_DONE;
+    int exit_code = job_await(api, &job, response);
+    if (json_is(response->json, "state", "completed")) return EXIT_DONE;
     g_autofree char *output = rollout_show_output(api, name);
-    add_child(children, name, false, json_text_or_empty(reply->json, "reason"), output);
+    add_child(children, name, false, json_string_or_empty(response->json, "reason"), output);
     /* The job's own exit code could be taken for one of ours. */
     bool ended =
-        json_is(reply->json, "state", "failed") || json_is(reply->json, "state", "stopped");
+        json_is(response->json, "state", "failed") || json_is(response->json, "state", "stopped");
     return ended ? EXIT_ROLLOUT_FAILED : exit_code;
 }
 
 static void note_result(cJSON *step, const cJSON *child)
 {
     cJSON *result = cJSON_AddObjectToObject(step, "result");
-    cJSON_AddStringToObject(result, "state", json_text(child, "state"));
-    cJSON_AddStringToObject(result, "reason", json_text(child, "reason"));
-    cJSON_AddStringToObject(result, "restart", json_text(json_member(child, "spec"), "restart"));
+    cJSON_AddStringToObject(result, "state", json_string(child, "state"));
+    cJSON_AddStringToObject(result, "reason", json_string(child, "reason"));
+    cJSON_AddStringToObject(result, "restart", json_string(json_member(child, "spec"), "restart"));
     cJSON_AddBoolToObject(result, "has_readiness", wait_has_readiness(child));
     cJSON_AddBoolToObject(result, "goes_on", json_is(child, "state", "running") && is_job(child));
 }
@@ -172,16 +173,16 @@ static int add_results(struct api *api, cJSON *report, bool until_completed, int
     cJSON *step = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        const char *name = json_text_or_empty(step, "name");
+        const char *name = json_string_or_empty(step, "name");
         g_autofree char *path = api_path("/v1/children/", name, "");
-        reply_autoclear struct reply reply = {0};
+        g_auto(api_response) response = {0};
         if (json_is(step, "action", "delete")) continue;
-        if (!wait_for_change(api, path, 0, 0, &reply)) return reply_fail(&reply);
-        if (reply.status == 404) continue;
-        if (until_completed && is_job(reply.json))
-            worst = rollout_worse(
-                worst, await_job(api, name, deadline_ms, json_member(report, "children"), &reply));
-        note_result(step, reply.json);
+        if (!wait_for_change(api, path, 0, 0, &response)) return api_fail(&response);
+        if (response.status == 404) continue;
+        if (until_completed && is_job(response.json))
+            worst = rollout_worse(worst, await_job(api, name, deadline_ms,
+                                                   json_member(report, "children"), &response));
+        note_result(step, response.json);
     }
     return worst;
 }
@@ -194,7 +195,7 @@ static void print_caveats(const cJSON *report)
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
         const cJSON *result = json_member(step, "result");
-        const char *name = json_text_or_empty(step, "name");
+        const char *name = json_string_or_empty(step, "name");
         jobs += json_true(result, "goes_on");
         temporary += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
         unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
@@ -228,7 +229,7 @@ static char *deployment_ids(const cJSON *report)
     GString *ids = g_string_new(NULL);
     const cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, json_member(report, "manifests")) g_string_append_printf(
-        ids, "%s%s", ids->len > 0 ? " " : "", json_text_or_empty(manifest, "deployment"));
+        ids, "%s%s", ids->len > 0 ? " " : "", json_string_or_empty(manifest, "deployment"));
     return g_string_free(ids, FALSE);
 }
 
@@ -271,7 +272,7 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
     if (global_options.output == OUTPUT_JSON) show_json(report);
     if (global_options.output == OUTPUT_NAME)
         cJSON_ArrayForEach(step, json_member(report, "plan"))
-            puts(json_text_or_empty(step, "name"));
+            puts(json_string_or_empty(step, "name"));
     return exit_code;
 }
 

@@ -23,17 +23,17 @@ static int push(struct api *api, const char *name, struct summed_file *file)
     static const char *const headers[] = {"Content-Type: application/octet-stream", NULL};
     g_autofree char *path =
         api_path("/v1/blobs/", summed_file_sum(file), options.majority ? "?majority" : "");
-    struct question question = {.method = "PUT", .path = path, .headers = headers};
-    reply_autoclear struct reply reply = {0};
-    bool was_there = api_ask(api, &question, &reply);
-    if (reply.exit_code == EXIT_NOT_FOUND) {
-        question.file = &(struct client_file){summed_file_descriptor(file), summed_file_size(file)};
-        question.wait_ms = 2 * LIMIT_FETCH_MS; /* to one server, and from there to the others */
-        api_ask(api, &question, &reply);
+    struct api_request request = {.method = "PUT", .path = path, .headers = headers};
+    g_auto(api_response) response = {0};
+    bool was_there = api_send(api, &request, &response);
+    if (response.exit_code == EXIT_NOT_FOUND) {
+        request.file = &(struct client_file){summed_file_descriptor(file), summed_file_size(file)};
+        request.wait_ms = 2 * LIMIT_FETCH_MS; /* to one server, and from there to the others */
+        api_send(api, &request, &response);
     }
-    if (reply.exit_code != EXIT_DONE) return reply_fail(&reply);
+    if (response.exit_code != EXIT_DONE) return api_fail(&response);
     fprintf(stderr, "%s: %s\n", name, was_there ? "the cluster has it already" : "pushed");
-    puts(global_options.output == OUTPUT_JSON ? reply.body : summed_file_sum(file));
+    puts(global_options.output == OUTPUT_JSON ? response.body : summed_file_sum(file));
     return EXIT_DONE;
 }
 
@@ -92,9 +92,10 @@ static int run_blobs_remove(const struct invocation *call)
     int exit_code = EXIT_DONE;
     for (int i = 0; i < call->count; i++) {
         g_autofree char *path = api_path("/v1/blobs/", call->arguments[i], "");
-        reply_autoclear struct reply reply = {0};
-        if (!api_ask(call->api, &(struct question){.method = "DELETE", .path = path}, &reply))
-            exit_code = reply_fail(&reply);
+        g_auto(api_response) response = {0};
+        if (!api_send(call->api, &(struct api_request){.method = "DELETE", .path = path},
+                      &response))
+            exit_code = api_fail(&response);
     }
     return exit_code;
 }

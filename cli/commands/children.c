@@ -29,59 +29,60 @@ static const struct cli_option wait_options[] = {
 /* What differs between start, stop, restart, move and rm. */
 struct action {
     const char *method;
-    const char *suffix; /* of the path, after the name */
-    const char *asked;  /* what is said without waiting */
+    const char *suffix;   /* of the path, after the name */
+    const char *accepted; /* printed with --no-wait */
     enum wait_goal goal;
 };
 
-static void print_outcome(const struct reply *reply, const char *name, const struct action *action)
+static void print_outcome(const struct api_response *response, const char *name,
+                          const struct action *action)
 {
     switch (global_options.output) {
     case OUTPUT_JSON:
-        if (action->goal == WAIT_REMOVED) { /* what came last tells that there is no such child */
+        if (action->goal == WAIT_REMOVED) { /* the last response was a 404 */
             printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
             return;
         }
-        if (reply->size > 0) printf("%s\n", reply->body);
+        if (response->size > 0) printf("%s\n", response->body);
         return;
     case OUTPUT_NAME: printf("%s\n", name); return;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: break;
     }
-    if (options.no_wait) printf("%s: %s\n", name, action->asked);
+    if (options.no_wait) printf("%s: %s\n", name, action->accepted);
     else if (action->goal == WAIT_REMOVED) printf("%s: removed\n", name);
-    else show_state_line(name, reply->json);
+    else show_state_line(name, response->json);
 }
 
-/* `index` is that of the answer. */
-static int ask_child(struct api *api, const char *name, const struct action *action,
-                     const char *body, uint64_t *index)
+/* `index` is that of the response. */
+static int send_action(struct api *api, const char *name, const struct action *action,
+                       const char *body, uint64_t *index)
 {
     g_autofree char *path = api_path("/v1/children/", name, action->suffix);
-    reply_autoclear struct reply reply = {0};
-    struct question question = {.method = action->method, .path = path, .body = body};
+    g_auto(api_response) response = {0};
+    struct api_request request = {.method = action->method, .path = path, .body = body};
     int exit_code = EXIT_DONE;
-    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
-    else if (options.no_wait) print_outcome(&reply, name, action);
-    *index = reply.index;
+    if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
+    else if (options.no_wait) print_outcome(&response, name, action);
+    *index = response.index;
     return exit_code;
 }
 
 /* EXIT_KILLED if the stop needed SIGKILL: a script must not take a killed database for a saved one.
  */
-static int judge_stop(struct api *api, const char *name, uint64_t since)
+static int check_stop(struct api *api, const char *name, uint64_t since)
 {
     g_autofree char *events = api_path("/v1/children/", name, "/events");
     g_autofree char *path = g_strdup_printf("%s?after=%" G_GUINT64_FORMAT, events, since);
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
     const cJSON *event = NULL;
-    api_get(api, path, &reply); /* not found: there is no event */
-    const cJSON *events_told = json_member(reply.json, "items");
-    cJSON_ArrayForEach(event, events_told)
+    api_get(api, path, &response); /* not found: there is no event */
+    const cJSON *items = json_member(response.json, "items");
+    cJSON_ArrayForEach(event, items)
     {
         if (!json_is(event, "type", "killed")) continue;
-        exit_code = command_fail(EXIT_KILLED, "%s: %s", name, json_text(event, "reason"));
+        exit_code = command_fail(EXIT_KILLED, "%s: %s", name, json_string(event, "reason"));
     }
     return exit_code;
 }
@@ -89,30 +90,30 @@ static int judge_stop(struct api *api, const char *name, uint64_t since)
 static int await_child(struct api *api, const char *name, const struct action *action,
                        struct wait *wait)
 {
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
-    if (wait_child(api, name, wait, &reply)) print_outcome(&reply, name, action);
-    else exit_code = reply_fail(&reply);
+    if (wait_child(api, name, wait, &response)) print_outcome(&response, name, action);
+    else exit_code = api_fail(&response);
     return exit_code;
 }
 
-/* Asks for all of them first, so that they stop and start side by side. */
-static int ask_and_await(struct api *api, char **names, int count, const struct action *action,
-                         const char *body)
+/* Sends all requests first, so that they stop and start side by side. */
+static int send_and_await(struct api *api, char **names, int count, const struct action *action,
+                          const char *body)
 {
     int worst = EXIT_DONE;
-    g_autofree int *asked = g_new0(int, count);
+    g_autofree int *sent = g_new0(int, count);
     g_autofree uint64_t *since = g_new0(uint64_t, count);
     for (int i = 0; i < count; i++) {
-        asked[i] = ask_child(api, names[i], action, body, &since[i]);
-        if (worst == EXIT_DONE) worst = asked[i];
+        sent[i] = send_action(api, names[i], action, body, &since[i]);
+        if (worst == EXIT_DONE) worst = sent[i];
     }
     struct wait wait = wait_for_option(action->goal, options.timeout_ms);
     for (int i = 0; i < count && !options.no_wait; i++) {
-        if (asked[i] != EXIT_DONE) continue;
+        if (sent[i] != EXIT_DONE) continue;
         wait.first_fencing_token = 0;
         int exit_code = await_child(api, names[i], action, &wait);
-        if (exit_code == EXIT_DONE) exit_code = judge_stop(api, names[i], since[i]);
+        if (exit_code == EXIT_DONE) exit_code = check_stop(api, names[i], since[i]);
         if (worst == EXIT_DONE) worst = exit_code;
     }
     return worst;
@@ -121,8 +122,8 @@ static int ask_and_await(struct api *api, char **names, int count, const struct 
 static int run_start(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/start", .asked = "start asked for", .goal = WAIT_RUNNING};
-    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
+        .method = "POST", .suffix = "/start", .accepted = "start asked for", .goal = WAIT_RUNNING};
+    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
 const struct command start_command = {
@@ -138,8 +139,8 @@ const struct command start_command = {
 static int run_stop(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/stop", .asked = "stop asked for", .goal = WAIT_STOPPED};
-    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
+        .method = "POST", .suffix = "/stop", .accepted = "stop asked for", .goal = WAIT_STOPPED};
+    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
 const struct command stop_command = {
@@ -154,9 +155,11 @@ const struct command stop_command = {
 
 static int run_restart(const struct invocation *call)
 {
-    static const struct action action = {
-        .method = "POST", .suffix = "/restart", .asked = "restart asked for", .goal = WAIT_RUNNING};
-    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
+    static const struct action action = {.method = "POST",
+                                         .suffix = "/restart",
+                                         .accepted = "restart asked for",
+                                         .goal = WAIT_RUNNING};
+    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
 const struct command restart_command = {
@@ -172,14 +175,14 @@ const struct command restart_command = {
 static int run_move(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/move", .asked = "move asked for", .goal = WAIT_MOVED};
+        .method = "POST", .suffix = "/move", .accepted = "move asked for", .goal = WAIT_MOVED};
     if (call->count == 2 && options.node != NULL)
         return command_fail(EXIT_USAGE, "give the node once: as the second word, or by --to");
     const char *node = call->count == 2 ? call->arguments[1] : options.node;
     g_autoptr(cJSON) json = cJSON_CreateObject();
     cJSON_AddStringToObject(json, "node", node);
     g_autofree char *body = node == NULL ? NULL : cJSON_PrintUnformatted(json);
-    return ask_and_await(call->api, call->arguments, 1, &action, body);
+    return send_and_await(call->api, call->arguments, 1, &action, body);
 }
 
 const struct command move_command = {
@@ -195,8 +198,8 @@ const struct command move_command = {
 static int run_remove(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "DELETE", .suffix = "", .asked = "removal asked for", .goal = WAIT_REMOVED};
-    return ask_and_await(call->api, call->arguments, call->count, &action, NULL);
+        .method = "DELETE", .suffix = "", .accepted = "removal asked for", .goal = WAIT_REMOVED};
+    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
 const struct command remove_command = {
@@ -220,10 +223,10 @@ static int run_signal(const struct invocation *call)
     g_autoptr(cJSON) body = cJSON_CreateObject();
     cJSON_AddStringToObject(body, "signal", signal);
     g_autofree char *text = cJSON_PrintUnformatted(body);
-    reply_autoclear struct reply reply = {0};
-    struct question question = {.method = "POST", .path = path, .body = text};
-    if (!api_ask(call->api, &question, &reply)) exit_code = reply_fail(&reply);
-    else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    g_auto(api_response) response = {0};
+    struct api_request request = {.method = "POST", .path = path, .body = text};
+    if (!api_send(call->api, &request, &response)) exit_code = api_fail(&response);
+    else if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
     else printf("%s: %s sent\n", name, signal);
     return exit_code;
 }
@@ -249,22 +252,23 @@ static const struct cli_option reload_options[] = {
     {0},
 };
 
-/* `reply` has the child, and is replaced by newer ones. */
-static int await_reload(struct api *api, const char *name, int64_t end_ms, struct reply *reply)
+/* `response` has the child, and is replaced by newer ones. */
+static int await_reload(struct api *api, const char *name, int64_t end_ms,
+                        struct api_response *response)
 {
     g_autofree char *child = api_path("/v1/children/", name, "");
-    while (json_is(json_member(reply->json, "reload"), "state", "pending")) {
+    while (json_is(json_member(response->json, "reload"), "state", "pending")) {
         int64_t wait_ms = MIN(end_ms - monotonic_ms(), POLL_MAX_MS);
         if (wait_ms <= 0)
             return command_fail(EXIT_TIMED_OUT, "%s: its reload is still pending", name);
         g_autofree char *path =
             g_strdup_printf("%s?index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GINT64_FORMAT, child,
-                            reply->index, wait_ms);
-        struct question question = {.method = "GET", .path = path, .wait_ms = (uint64_t)wait_ms};
-        if (!api_ask(api, &question, reply)) return reply_fail(reply);
+                            response->index, wait_ms);
+        struct api_request request = {.method = "GET", .path = path, .wait_ms = (uint64_t)wait_ms};
+        if (!api_send(api, &request, response)) return api_fail(response);
     }
-    const cJSON *reload = json_member(reply->json, "reload");
-    const char *reason = json_text(reload, "reason");
+    const cJSON *reload = json_member(response->json, "reload");
+    const char *reason = json_string(reload, "reason");
     if (json_is(reload, "state", "done")) return EXIT_DONE;
     return command_fail(EXIT_FAILED, "%s: %s", name,
                         reason != NULL ? reason : "it ended during the reload");
@@ -273,14 +277,14 @@ static int await_reload(struct api *api, const char *name, int64_t end_ms, struc
 static int reload_child(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/reload");
-    reply_autoclear struct reply reply = {0};
-    if (!api_ask(api, &(struct question){.method = "POST", .path = path}, &reply))
-        return reply_fail(&reply);
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &(struct api_request){.method = "POST", .path = path}, &response))
+        return api_fail(&response);
     int64_t end_ms =
         monotonic_ms() + (options.timeout_ms >= 0 ? options.timeout_ms : RELOAD_TIMEOUT_MS);
-    int exit_code = options.no_wait ? EXIT_DONE : await_reload(api, name, end_ms, &reply);
+    int exit_code = options.no_wait ? EXIT_DONE : await_reload(api, name, end_ms, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
     else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
     else printf("%s: %s\n", name, options.no_wait ? "asked to reload" : "reloaded");
     return EXIT_DONE;

@@ -47,13 +47,13 @@ static void print_servers(const Brood__Cluster *cluster)
     show_table(table);
 }
 
-static void print_cluster(const struct reply *reply)
+static void print_cluster(const struct api_response *response)
 {
     if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply->body);
+        printf("%s\n", response->body);
         return;
     }
-    const Brood__Cluster *cluster = reply->cluster;
+    const Brood__Cluster *cluster = response->cluster;
     printf("cluster %s, ", cluster->cluster_id);
     if (cluster->era > 1) printf("era %" G_GUINT64_FORMAT ", ", cluster->era);
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
@@ -74,13 +74,13 @@ static void print_cluster(const struct reply *reply)
 /* Without a leader it shows what one server knows, and still fails. */
 static int show_cluster(struct api *api)
 {
-    reply_autoclear struct reply reply = {0}, stale = {0};
-    if (api_get_cluster(api, false, &reply)) {
-        print_cluster(&reply);
+    g_auto(api_response) response = {0}, stale = {0};
+    if (api_get_cluster(api, false, &response)) {
+        print_cluster(&response);
         return EXIT_DONE;
     }
-    if (reply.status == 503 && api_get_cluster(api, true, &stale)) print_cluster(&stale);
-    return reply_fail(&reply);
+    if (response.status == 503 && api_get_cluster(api, true, &stale)) print_cluster(&stale);
+    return api_fail(&response);
 }
 
 /* ------------------------------------------------------------------ changing */
@@ -88,16 +88,16 @@ static int show_cluster(struct api *api)
 /* Raises the format to the newest that all servers understand. */
 static int upgrade_cluster(struct api *api)
 {
-    reply_autoclear struct reply reply = {0};
-    if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
-    unsigned format = reply.cluster->known_format;
-    if (format <= reply.cluster->format) {
+    g_auto(api_response) response = {0};
+    if (!api_get_cluster(api, false, &response)) return api_fail(&response);
+    unsigned format = response.cluster->known_format;
+    if (format <= response.cluster->format) {
         printf("format %u is in use: the servers' releases know no newer one\n", format);
         return EXIT_DONE;
     }
     g_autofree char *body = g_strdup_printf("{\"format\":%u}", format);
-    struct question question = {.method = "PATCH", .path = "/v1/cluster", .body = body};
-    if (!api_ask(api, &question, &reply)) return reply_fail(&reply);
+    struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
+    if (!api_send(api, &request, &response)) return api_fail(&response);
     printf("format %u is in use\n", format);
     return EXIT_DONE;
 }
@@ -131,27 +131,28 @@ static int await_server(struct api *api, unsigned id, bool voter, int64_t deadli
 {
     if (options.no_wait) return EXIT_DONE;
     for (;;) {
-        reply_autoclear struct reply reply = {0};
-        bool answered = api_get_cluster(api, false, &reply);
-        const Brood__ClusterServer *server = answered ? find_server(reply.cluster, id) : NULL;
-        if (answered && (voter ? is_voter(server) : server == NULL)) {
+        g_auto(api_response) response = {0};
+        bool responded = api_get_cluster(api, false, &response);
+        const Brood__ClusterServer *server = responded ? find_server(response.cluster, id) : NULL;
+        if (responded && (voter ? is_voter(server) : server == NULL)) {
             printf("server %u: %s\n", id, voter ? "voter" : "removed");
             return EXIT_DONE;
         }
         if (monotonic_ms() >= deadline_ms)
-            return answered ? out_of_time(reply.cluster, id, voter ? "become a voter" : "go")
-                            : reply_fail(&reply);
+            return responded ? out_of_time(response.cluster, id, voter ? "become a voter" : "go")
+                             : api_fail(&response);
         g_usleep(POLL_MS * 1000);
     }
 }
 
 /* Retries while another change of membership is under way, or blobs are being copied. */
-static int ask(struct api *api, const struct question *question, int64_t deadline_ms)
+static int send_retrying(struct api *api, const struct api_request *request, int64_t deadline_ms)
 {
-    reply_autoclear struct reply reply = {0};
-    while (!api_ask(api, question, &reply)) {
-        bool again = !options.no_wait && reply.status == 409 && json_true(reply.json, "retryable");
-        if (!again || monotonic_ms() >= deadline_ms) return reply_fail(&reply);
+    g_auto(api_response) response = {0};
+    while (!api_send(api, request, &response)) {
+        bool again =
+            !options.no_wait && response.status == 409 && json_true(response.json, "retryable");
+        if (!again || monotonic_ms() >= deadline_ms) return api_fail(&response);
         g_usleep(POLL_MS * 1000);
     }
     return EXIT_DONE;
@@ -160,14 +161,15 @@ static int ask(struct api *api, const struct question *question, int64_t deadlin
 static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
 {
     g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%u", id);
-    int exit_code = ask(api, &(struct question){.method = "DELETE", .path = path}, deadline_ms);
+    int exit_code =
+        send_retrying(api, &(struct api_request){.method = "DELETE", .path = path}, deadline_ms);
     return exit_code != EXIT_DONE ? exit_code : await_server(api, id, false, deadline_ms);
 }
 
 /* Has the server copied all blobs, except those that the leader lacks too? */
 static bool has_blobs(struct api *api, unsigned id)
 {
-    reply_autoclear struct reply cluster = {0}, lost = {0}, missing = {0};
+    g_auto(api_response) cluster = {0}, lost = {0}, missing = {0};
     if (!api_get_cluster(api, false, &cluster) || find_server(cluster.cluster, id) == NULL ||
         !pages_get(api, "/v1/blobs?missing", 0, 0, &lost))
         return false;
@@ -182,8 +184,8 @@ static bool has_blobs(struct api *api, unsigned id)
 /* Once this has returned, the operator may destroy the next old server. */
 static int await_blobs(struct api *api, unsigned id, int64_t deadline_ms)
 {
-    reply_autoclear struct reply any = {0};
-    if (!api_get(api, "/v1/blobs?limit=1", &any)) return reply_fail(&any);
+    g_auto(api_response) any = {0};
+    if (!api_get(api, "/v1/blobs?limit=1", &any)) return api_fail(&any);
     if (cJSON_GetArraySize(pages_items(&any)) == 0) return EXIT_DONE;
     fprintf(stderr, "server %u copies the blobs\n", id);
     while (!has_blobs(api, id)) {
@@ -200,18 +202,19 @@ static int await_blobs(struct api *api, unsigned id, int64_t deadline_ms)
  */
 static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
 {
-    reply_autoclear struct reply reply = {0};
-    if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
-    const Brood__ClusterServer *server = find_server(reply.cluster, id);
+    g_auto(api_response) response = {0};
+    if (!api_get_cluster(api, false, &response)) return api_fail(&response);
+    const Brood__ClusterServer *server = find_server(response.cluster, id);
     if (server == NULL && options.raft != NULL) {
-        Brood__ServerRequest asked = BROOD__SERVER_REQUEST__INIT;
-        asked.has_id = true;
-        asked.id = id;
-        asked.raft = options.raft;
-        asked.http = options.http;
-        g_autofree char *body = json_encode_text(&asked.base, NULL);
-        struct question question = {.method = "POST", .path = "/v1/cluster/servers", .body = body};
-        int exit_code = ask(api, &question, deadline_ms);
+        Brood__ServerRequest server_request = BROOD__SERVER_REQUEST__INIT;
+        server_request.has_id = true;
+        server_request.id = id;
+        server_request.raft = options.raft;
+        server_request.http = options.http;
+        g_autofree char *body = json_encode_text(&server_request.base, NULL);
+        struct api_request request = {
+            .method = "POST", .path = "/v1/cluster/servers", .body = body};
+        int exit_code = send_retrying(api, &request, deadline_ms);
         if (exit_code != EXIT_DONE) return exit_code;
     }
     if (!is_voter(server))
@@ -226,9 +229,9 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
  * dead, or whose address the new one takes, is removed first. */
 static int replace_server(struct api *api, unsigned old_id, unsigned new_id, int64_t deadline_ms)
 {
-    reply_autoclear struct reply reply = {0};
-    if (!api_get_cluster(api, false, &reply)) return reply_fail(&reply);
-    const Brood__ClusterServer *old = find_server(reply.cluster, old_id);
+    g_auto(api_response) response = {0};
+    if (!api_get_cluster(api, false, &response)) return api_fail(&response);
+    const Brood__ClusterServer *old = find_server(response.cluster, old_id);
     if (old == NULL) return add_server(api, new_id, deadline_ms);
     bool first = (old->has_reachable && !old->reachable) ||
                  g_strcmp0(old->raft, options.raft) == 0 || g_strcmp0(old->http, options.http) == 0;

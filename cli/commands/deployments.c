@@ -94,7 +94,7 @@ static void print_for_scripts(const cJSON *deployment)
 {
     if (deployment == NULL) return;
     if (global_options.output == OUTPUT_JSON) show_json(deployment);
-    if (global_options.output == OUTPUT_NAME) puts(json_text_or_empty(deployment, "id"));
+    if (global_options.output == OUTPUT_NAME) puts(json_string_or_empty(deployment, "id"));
 }
 
 static int run_deployments(const struct invocation *call)
@@ -103,10 +103,10 @@ static int run_deployments(const struct invocation *call)
         call->count == 0 ? list_path() : api_path("/v1/deployments/", call->arguments[0], "");
     if (call->count == 0)
         return show_list(call->api, &(struct listing){.path = path, .columns = deployment_columns});
-    reply_autoclear struct reply reply = {0};
-    if (!api_get(call->api, path, &reply)) return reply_fail(&reply);
-    if (output_is_for_people()) print_details(reply.json);
-    print_for_scripts(reply.json);
+    g_auto(api_response) response = {0};
+    if (!api_get(call->api, path, &response)) return api_fail(&response);
+    if (output_is_for_people()) print_details(response.json);
+    print_for_scripts(response.json);
     return EXIT_DONE;
 }
 
@@ -123,7 +123,7 @@ const struct command deployments_command = {
 
 /* ---------------------------------------------------------------- steering */
 
-/* `returning` has those of `ids` that were asked to roll back; it may be NULL. */
+/* `returning` has those of `ids` for which a rollback was requested; it may be NULL. */
 static int watch(struct api *api, char **ids, char **returning, int64_t deadline_ms)
 {
     g_autofree char *all = g_strjoinv(" ", ids);
@@ -139,25 +139,25 @@ static int watch(struct api *api, char **ids, char **returning, int64_t deadline
     return worst;
 }
 
-/* POSTs `action` to each, and watches the deployments that the servers answer with. */
+/* POSTs `action` to each, and watches the deployments in the responses. */
 static int steer(struct api *api, char **ids, const char *action, bool waits)
 {
     int64_t deadline_ms = rollout_deadline(options.timeout_ms);
-    g_auto(GStrv) answered = g_new0(char *, g_strv_length(ids) + 1);
+    g_auto(GStrv) resulting = g_new0(char *, g_strv_length(ids) + 1);
     for (size_t i = 0; ids[i] != NULL; i++) {
         g_autofree char *path = api_path("/v1/deployments/", ids[i], action);
-        reply_autoclear struct reply reply = {0};
-        if (!api_ask(api, &(struct question){.method = "POST", .path = path}, &reply))
-            return reply_fail(&reply);
-        answered[i] = g_strdup(json_text_or_empty(reply.json, "id"));
-        if (output_is_for_people() && strcmp(answered[i], ids[i]) != 0)
-            printf("%s takes back %s\n", answered[i], ids[i]);
+        g_auto(api_response) response = {0};
+        if (!api_send(api, &(struct api_request){.method = "POST", .path = path}, &response))
+            return api_fail(&response);
+        resulting[i] = g_strdup(json_string_or_empty(response.json, "id"));
+        if (output_is_for_people() && strcmp(resulting[i], ids[i]) != 0)
+            printf("%s takes back %s\n", resulting[i], ids[i]);
         if (waits) continue;
-        if (output_is_for_people()) printf("%s: %s\n", answered[i], rollout_state(reply.json));
-        print_for_scripts(reply.json);
+        if (output_is_for_people()) printf("%s: %s\n", resulting[i], rollout_state(response.json));
+        print_for_scripts(response.json);
     }
     if (!waits) return EXIT_DONE;
-    return watch(api, answered, strcmp(action, "/rollback") == 0 ? ids : NULL, deadline_ms);
+    return watch(api, resulting, strcmp(action, "/rollback") == 0 ? ids : NULL, deadline_ms);
 }
 
 static int run_deployments_watch(const struct invocation *call)
@@ -229,10 +229,10 @@ static int find_latest(const cJSON *deployments, char **ids)
     cJSON_ArrayForEach(one, deployments)
     {
         bool idle = json_number(one, "total") == 0 && json_is(one, "state", "succeeded");
-        if (idle || !g_hash_table_add(supervisors, (char *)json_text_or_empty(one, "supervisor")))
+        if (idle || !g_hash_table_add(supervisors, (char *)json_string_or_empty(one, "supervisor")))
             continue;
         if (latest == NULL) latest = one;
-        const char *commit = json_text(latest, "git_sha"), *id = json_text_or_empty(one, "id");
+        const char *commit = json_string(latest, "git_sha"), *id = json_string_or_empty(one, "id");
         if (one != latest && commit == NULL) {
             return command_fail(
                 EXIT_CONFLICT,
@@ -241,7 +241,7 @@ static int find_latest(const cJSON *deployments, char **ids)
         }
         if (!json_is(one, "git_sha", commit)) continue;
         /* A job that is retried must not bring the bad release back. */
-        if (json_text(one, "rollback_of") != NULL) {
+        if (json_string(one, "rollback_of") != NULL) {
             return command_fail(EXIT_CONFLICT,
                                 "the latest deployment, %s, is a rollback: name the "
                                 "one to take back; see brood deployments",
@@ -255,10 +255,10 @@ static int find_latest(const cJSON *deployments, char **ids)
 static int roll_back_latest(struct api *api)
 {
     g_autofree char *path = list_path();
-    reply_autoclear struct reply reply = {0};
-    if (!pages_get(api, path, 0, 0, &reply)) return reply_fail(&reply);
-    g_auto(GStrv) ids = g_new0(char *, (size_t)cJSON_GetArraySize(pages_items(&reply)) + 1);
-    int exit_code = find_latest(pages_items(&reply), ids);
+    g_auto(api_response) response = {0};
+    if (!pages_get(api, path, 0, 0, &response)) return api_fail(&response);
+    g_auto(GStrv) ids = g_new0(char *, (size_t)cJSON_GetArraySize(pages_items(&response)) + 1);
+    int exit_code = find_latest(pages_items(&response), ids);
     if (exit_code != EXIT_DONE) return exit_code;
     if (ids[0] == NULL)
         return command_fail(EXIT_CONFLICT, "the latest release is rolled back already");

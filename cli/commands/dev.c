@@ -1,7 +1,7 @@
 /* dev: a whole cluster of real processes on this machine.
  *
  * One loop. Its events: a process of ours has ended (SIGCHLD), a unit is to be started again (its
- * timer), we are asked to end (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
+ * timer), a stop signal (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
 #include "base/folder.h"
 #include "base/log.h"
 #include "cli/command.h"
@@ -46,7 +46,7 @@ struct dev {
     uv_timer_t limit;
     GPtrArray *units;
     enum phase phase;
-    bool hurried;
+    bool forced;
     int exit_code;
 };
 
@@ -75,23 +75,23 @@ static void dev_move_on(struct dev *dev);
 static void on_limit(uv_timer_t *timer)
 {
     struct dev *dev = timer->data;
-    dev->hurried = true;
+    dev->forced = true;
     dev_move_on(dev);
 }
 
-/* Agents leave while there are servers to hear of it; then the servers end. */
+/* Agents leave while the servers can still record it; then the servers end. */
 static void dev_move_on(struct dev *dev)
 {
     if (dev->phase == PHASE_AGENTS_LEAVE &&
-        (dev->hurried || dev_count_running(dev, DEV_AGENT) == 0)) {
+        (dev->forced || dev_count_running(dev, DEV_AGENT) == 0)) {
         dev->phase = PHASE_SERVERS_STOP;
-        uint64_t limit_ms = dev->hurried ? 1000 : SERVERS_LIMIT_MS;
-        dev->hurried = false;
+        uint64_t limit_ms = dev->forced ? 1000 : SERVERS_LIMIT_MS;
+        dev->forced = false;
         dev_signal_all(dev, DEV_SERVER, SIGTERM);
         uv_timer_start(&dev->limit, on_limit, limit_ms, 0);
     }
     if (dev->phase == PHASE_SERVERS_STOP &&
-        (dev->hurried || dev_count_running(dev, DEV_SERVER) == 0)) {
+        (dev->forced || dev_count_running(dev, DEV_SERVER) == 0)) {
         dev->phase = PHASE_DOWN;
         uv_stop(&dev->loop);
     }
@@ -100,7 +100,7 @@ static void dev_move_on(struct dev *dev)
 static void dev_end(struct dev *dev, int exit_code)
 {
     if (dev->phase != PHASE_UP) {
-        dev->hurried = true; /* asked twice */
+        dev->forced = true; /* a second signal */
         dev_move_on(dev);
         return;
     }
@@ -263,8 +263,8 @@ static bool dev_lock(const char *directory, int *lock)
     return false;
 }
 
-/* What an earlier run has left behind (it was killed) holds the ports and the data; it has been
- * told to end by our death signal, or is told so now. */
+/* What an earlier run has left behind (it was killed) holds the ports and the data; it has received
+ * our parent-death signal, or gets SIGTERM now. */
 static void dev_await_leftovers(struct dev *dev)
 {
     for (guint i = 0; i < dev->units->len; i++) {

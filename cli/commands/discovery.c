@@ -1,5 +1,5 @@
-/* dns, template: names and groups for programs that know nothing of brood. Both run until they are
- * told to stop. */
+/* dns, template: names and groups for programs that know nothing of brood. Both run until they
+ * receive SIGTERM or SIGINT. */
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/log.h"
@@ -140,21 +140,21 @@ struct writer {
     const char *path;
     char **command; /* NULL: none */
     int signal;
-    bool heard;     /* since the last rendering */
-    bool must_tell; /* the file's reader may not have the present text */
+    bool updated;     /* since the last rendering */
+    bool must_notify; /* the file's reader may not have the present text */
     GString *text, *notes;
 };
 
-static void on_heard(void *writer)
+static void on_updated(void *writer)
 {
-    ((struct writer *)writer)->heard = true;
+    ((struct writer *)writer)->updated = true;
 }
 
 static enum template_outcome render(struct writer *writer)
 {
     g_autoptr(GString) noted = writer->notes;
     writer->notes = g_string_new(NULL);
-    writer->heard = false;
+    writer->updated = false;
     g_string_truncate(writer->text, 0);
     enum template_outcome outcome =
         template_render(writer->parsed, &writer->source, writer->text, writer->notes);
@@ -165,7 +165,7 @@ static enum template_outcome render(struct writer *writer)
 }
 
 /* Those of the file that it replaces, or 0644. Only root can give a file away. */
-static bool take_owner_and_mode(const struct new_file *file, const struct stat *old, GError **error)
+static bool copy_owner_and_mode(const struct new_file *file, const struct stat *old, GError **error)
 {
     const char *part = new_file_part(file);
     if (old != NULL && lchown(part, old->st_uid, old->st_gid) != 0 && errno != EPERM)
@@ -186,11 +186,11 @@ static bool write_if_changed(struct writer *writer, GError **error)
         return true;
     struct new_file *file = new_file_open(writer->path, error);
     if (file == NULL || !new_file_write(file, writer->text->str, writer->text->len, error) ||
-        !take_owner_and_mode(file, exists ? &old : NULL, error)) {
+        !copy_owner_and_mode(file, exists ? &old : NULL, error)) {
         new_file_drop(file);
         return false;
     }
-    writer->must_tell = true;
+    writer->must_notify = true;
     if (!new_file_keep(file, error)) return false;
     g_message("wrote %s", writer->path);
     return true;
@@ -251,11 +251,11 @@ static bool run_after(const struct writer *writer, GError **error)
 }
 
 /* The command comes first, so that it can test the file. */
-static bool tell(struct writer *writer, GError **error)
+static bool notify_reader(struct writer *writer, GError **error)
 {
     if (writer->command != NULL && !run_after(writer, error)) return false;
     if (options.pid_file != NULL && !send_signal(writer, error)) return false;
-    writer->must_tell = false;
+    writer->must_notify = false;
     return true;
 }
 
@@ -266,23 +266,24 @@ static int write_once(struct writer *writer)
     enum template_outcome outcome;
     while ((outcome = render(writer)) == TEMPLATE_WAITS) {
         int64_t left_ms = until_ms - monotonic_ms();
-        if (left_ms <= 0 || !await(&writer->heard, left_ms))
+        if (left_ms <= 0 || !await(&writer->updated, left_ms))
             return command_fail(EXIT_NO_SERVER, "nothing is written: the members are not known");
     }
     if (outcome == TEMPLATE_DENIED)
         return command_fail(EXIT_DENIED, "nothing is written: the token may not read the members");
     if (writer->path == NULL) fputs(writer->text->str, stdout);
-    else if (!write_if_changed(writer, &error) || (writer->must_tell && !tell(writer, &error)))
+    else if (!write_if_changed(writer, &error) ||
+             (writer->must_notify && !notify_reader(writer, &error)))
         return command_fail(EXIT_FAILED, "%s", error->message);
     return EXIT_DONE;
 }
 
-/* Returns whether the reader was told. */
+/* Returns whether the reader was notified. */
 static bool bring_up_to_date(struct writer *writer, GError **error)
 {
-    if (!write_if_changed(writer, error) || !writer->must_tell) return false;
+    if (!write_if_changed(writer, error) || !writer->must_notify) return false;
     brood_notify("READY=1"); /* the reader may be waiting for this to start */
-    return tell(writer, error);
+    return notify_reader(writer, error);
 }
 
 static int keep_writing(struct writer *writer)
@@ -290,19 +291,19 @@ static int keep_writing(struct writer *writer)
     g_autoptr(GString) failed = g_string_new(NULL); /* the text of the last failure */
     int64_t pause_ms = 0, retry_ms = 0;
     log_start("template");
-    writer->must_tell = true; /* an earlier run may have ended between writing and telling */
+    writer->must_notify = true; /* an earlier run may have ended between writing and notifying */
     while (!is_stopping) {
         g_autoptr(GError) error = NULL;
         int64_t left_ms = retry_ms - monotonic_ms();
         if (render(writer) != TEMPLATE_RENDERED) {
-            await(&writer->heard, FOR_EVER);
+            await(&writer->updated, FOR_EVER);
         } else if (left_ms > 0 && g_string_equal(failed, writer->text)) {
-            await(&writer->heard, left_ms);
+            await(&writer->updated, left_ms);
         } else if (bring_up_to_date(writer, &error)) {
             pause_ms = retry_ms = 0;
             await(&is_stopping, options.interval_ms);
         } else if (error == NULL) {
-            await(&writer->heard, FOR_EVER);
+            await(&writer->updated, FOR_EVER);
         } else {
             pause_ms = CLAMP(2 * pause_ms, RETRY_FIRST_MS, RETRY_MAX_MS);
             retry_ms = monotonic_ms() + pause_ms;
@@ -342,7 +343,7 @@ static int run_template(const struct invocation *call)
     int exit_code = read_arguments(call, &writer);
     if (exit_code != EXIT_DONE) return exit_code;
     struct view_options servers = service_begin(call->api);
-    servers.updated = on_heard;
+    servers.updated = on_updated;
     servers.data = &writer;
     struct view *view = view_open(&servers);
     writer.source = view_source(view);

@@ -63,11 +63,11 @@ static char *events_path(const struct events *events)
     if (events->has_after)
         g_string_append_printf(path, "after=%" G_GUINT64_FORMAT "&", events->after);
     if (options.topic != NULL) {
-        g_autofree char *topic = encoded(options.topic);
+        g_autofree char *topic = url_encode(options.topic);
         g_string_append_printf(path, "topic=%s&", topic);
     }
     if (options.name != NULL) {
-        g_autofree char *name = encoded(options.name);
+        g_autofree char *name = url_encode(options.name);
         g_string_append_printf(path, "name=%s&", name);
     }
     g_string_append(path, options.follow ? "follow=true" : "follow=false");
@@ -78,20 +78,20 @@ static char *events_path(const struct events *events)
  * indexes. */
 static int read_events(struct api *api, struct events *events)
 {
-    int64_t heard_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
+    int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     if (options.follow) api_learn_servers(api);
     for (;;) {
         g_autofree char *path = events_path(events);
-        struct question question = {.method = "GET", .path = path};
-        reply_autoclear struct reply reply = {0};
+        struct api_request request = {.method = "GET", .path = path};
+        g_auto(api_response) response = {0};
         g_string_truncate(events->line, 0);
-        api_stream(api, &question, on_events, events, &reply);
+        api_stream(api, &request, on_events, events, &response);
         int64_t now_ms = monotonic_ms();
-        if (reply.begun) heard_ms = now_ms;
-        bool ended = reply.exit_code == EXIT_DONE;
-        bool resumes = options.follow && (ended || reply.exit_code == EXIT_NO_SERVER) &&
-                       now_ms - heard_ms < RESUME_LIMIT_MS;
-        if (!resumes) return ended ? EXIT_DONE : reply_fail(&reply);
+        if (response.begun) contact_ms = now_ms;
+        bool ended = response.exit_code == EXIT_DONE;
+        bool resumes = options.follow && (ended || response.exit_code == EXIT_NO_SERVER) &&
+                       now_ms - contact_ms < RESUME_LIMIT_MS;
+        if (!resumes) return ended ? EXIT_DONE : api_fail(&response);
         g_usleep(RESUME_PAUSE_MS * 1000);
     }
 }

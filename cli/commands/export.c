@@ -13,7 +13,7 @@ static cJSON *manifest_new(const cJSON *supervisor)
 {
     const ProtobufCMessageDescriptor *settings = &brood__supervisor_spec__descriptor;
     cJSON *manifest = cJSON_CreateObject();
-    cJSON_AddStringToObject(manifest, "supervisor", json_text(supervisor, "name"));
+    cJSON_AddStringToObject(manifest, "supervisor", json_string(supervisor, "name"));
     for (size_t i = 0; i < settings->n_fields; i++) {
         const char *field = settings->fields[i].name;
         const cJSON *value = json_member(supervisor, field);
@@ -34,7 +34,8 @@ static void add_supervisor(cJSON *manifests, const cJSON *supervisor, const cJSO
     {
         const cJSON *spec = json_member(child, "spec");
         cJSON *list = json_member(manifest, "children");
-        if (g_strcmp0(json_text(spec, "supervisor"), json_text(supervisor, "name")) != 0) continue;
+        if (g_strcmp0(json_string(spec, "supervisor"), json_string(supervisor, "name")) != 0)
+            continue;
         if (cJSON_GetArraySize(list) == LIMIT_MANIFEST_CHILDREN) {
             manifest = manifest_new(supervisor);
             cJSON_AddItemToArray(manifests, manifest);
@@ -46,9 +47,9 @@ static void add_supervisor(cJSON *manifests, const cJSON *supervisor, const cJSO
 
 static int get_all(struct api *api, cJSON *manifests)
 {
-    reply_autoclear struct reply supervisors = {0}, children = {0};
-    if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) return reply_fail(&supervisors);
-    if (!pages_get(api, "/v1/children", 0, 0, &children)) return reply_fail(&children);
+    g_auto(api_response) supervisors = {0}, children = {0};
+    if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) return api_fail(&supervisors);
+    if (!pages_get(api, "/v1/children", 0, 0, &children)) return api_fail(&children);
     const cJSON *supervisor = NULL;
     cJSON_ArrayForEach(supervisor, pages_items(&supervisors))
         add_supervisor(manifests, supervisor, pages_items(&children));
@@ -59,10 +60,10 @@ static int get_named(struct api *api, char **names, cJSON *manifests)
 {
     for (; *names != NULL; names++) {
         g_autofree char *path = api_path("/v1/children/", *names, "");
-        reply_autoclear struct reply reply = {0};
-        if (!api_get(api, path, &reply)) return reply_fail(&reply);
+        g_auto(api_response) response = {0};
+        if (!api_get(api, path, &response)) return api_fail(&response);
         cJSON_AddItemToArray(manifests,
-                             cJSON_DetachItemFromObjectCaseSensitive(reply.json, "spec"));
+                             cJSON_DetachItemFromObjectCaseSensitive(response.json, "spec"));
     }
     return EXIT_DONE;
 }

@@ -19,11 +19,11 @@ static const struct column member_columns[] = {
 static int change(struct api *api, const char *method, const char *group, const char *name)
 {
     int exit_code = EXIT_DONE;
-    reply_autoclear struct reply reply = {0};
-    g_autofree char *group_text = encoded(group), *name_text = encoded(name);
+    g_auto(api_response) response = {0};
+    g_autofree char *group_text = url_encode(group), *name_text = url_encode(name);
     g_autofree char *path = g_strdup_printf("/v1/groups/%s/members/%s", group_text, name_text);
-    struct question question = {.method = method, .path = path};
-    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    struct api_request request = {.method = method, .path = path};
+    if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
     else printf("%s %s %s\n", name, strcmp(method, "PUT") == 0 ? "is in" : "has left", group);
     return exit_code;
 }

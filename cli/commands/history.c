@@ -12,21 +12,22 @@
 #include "model/spec/spec_diff.h"
 #include <stdio.h>
 
-static bool get_generations(struct api *api, const char *name, struct reply *reply)
+static bool get_generations(struct api *api, const char *name, struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/generations");
-    return api_get(api, path, reply);
+    return api_get(api, path, response);
 }
 
-static const cJSON *newest(const struct reply *reply)
+static const cJSON *newest(const struct api_response *response)
 {
-    return cJSON_GetArrayItem(json_member(reply->json, "items"), 0);
+    return cJSON_GetArrayItem(json_member(response->json, "items"), 0);
 }
 
-/* NULL: it has said that there is none. */
-static const cJSON *find_generation(const struct reply *reply, const char *name, uint64_t number)
+/* NULL after an error message. */
+static const cJSON *find_generation(const struct api_response *response, const char *name,
+                                    uint64_t number)
 {
-    for (const cJSON *item = newest(reply); item != NULL; item = item->next)
+    for (const cJSON *item = newest(response); item != NULL; item = item->next)
         if ((uint64_t)json_number(item, "generation") == number) return item;
     command_fail(EXIT_NOT_FOUND,
                  "generation %" G_GUINT64_FORMAT " of '%s' is not kept; see brood history %s",
@@ -57,7 +58,7 @@ static void cell_changes(struct table *table, const cJSON *generation)
     cJSON_ArrayForEach(change, diff)
     {
         g_string_append_printf(text, "%s%s", text->len > 0 ? " " : "",
-                               json_text(change, "field") + 1);
+                               json_string(change, "field") + 1);
     }
     table_add(table, text->str);
 }
@@ -65,7 +66,7 @@ static void cell_changes(struct table *table, const cJSON *generation)
 /* A deployment that is rolled back gives a child two generations. */
 static void cell_deployment(struct table *table, const cJSON *generation)
 {
-    const char *id = json_text(generation, "deployment");
+    const char *id = json_string(generation, "deployment");
     bool undoes = id != NULL && json_is(generation->next, "deployment", id);
     if (undoes) table_add_format(table, "%s undone", id);
     else table_add(table, id);
@@ -84,11 +85,11 @@ static void print_history(struct api *api, cJSON *generations)
     cJSON *generation = NULL;
     cJSON_ArrayForEach(generation, generations)
     {
-        const char *id = json_text(generation, "deployment");
+        const char *id = json_string(generation, "deployment");
         g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
-        reply_autoclear struct reply reply = {0};
-        if (path != NULL && api_get(api, path, &reply))
-            json_put(generation, "origin", g_steal_pointer(&reply.json));
+        g_auto(api_response) response = {0};
+        if (path != NULL && api_get(api, path, &response))
+            json_put(generation, "origin", g_steal_pointer(&response.json));
     }
     show_table(columns_table(generation_columns, generations));
 }
@@ -97,15 +98,15 @@ static int run_history(const struct invocation *call)
 {
     uint64_t number = 0;
     if (call->count > 1 && !parse_generation(call->arguments[1], &number)) return EXIT_USAGE;
-    reply_autoclear struct reply reply = {0};
-    if (!get_generations(call->api, call->arguments[0], &reply)) return reply_fail(&reply);
+    g_auto(api_response) response = {0};
+    if (!get_generations(call->api, call->arguments[0], &response)) return api_fail(&response);
     const cJSON *shown =
-        call->count > 1 ? find_generation(&reply, call->arguments[0], number) : reply.json;
+        call->count > 1 ? find_generation(&response, call->arguments[0], number) : response.json;
     if (shown == NULL) return EXIT_NOT_FOUND;
     if (global_options.output == OUTPUT_JSON) {
         show_json(shown);
     } else if (call->count == 1) {
-        print_history(call->api, json_member(reply.json, "items"));
+        print_history(call->api, json_member(response.json, "items"));
     } else {
         manifest_vars_escape(json_member(shown, "spec"));
         g_autofree char *text = yaml_write(json_member(shown, "spec"));
@@ -129,15 +130,15 @@ const struct command history_command = {
 static int diff_generations(struct api *api, const struct invocation *call, cJSON **report)
 {
     const char *name = call->arguments[0];
-    reply_autoclear struct reply reply = {0};
-    if (!get_generations(api, name, &reply)) return reply_fail(&reply);
-    uint64_t current = (uint64_t)json_number(newest(&reply), "generation");
+    g_auto(api_response) response = {0};
+    if (!get_generations(api, name, &response)) return api_fail(&response);
+    uint64_t current = (uint64_t)json_number(newest(&response), "generation");
     uint64_t numbers[] = {MAX(current, 2) - 1, current};
     const cJSON *ends[2];
     for (int i = 0; i < 2; i++) {
         if (call->count > i + 1 && !parse_generation(call->arguments[i + 1], &numbers[i]))
             return EXIT_USAGE;
-        ends[i] = find_generation(&reply, name, numbers[i]);
+        ends[i] = find_generation(&response, name, numbers[i]);
         if (ends[i] == NULL) return EXIT_NOT_FOUND;
     }
     cJSON *step = cJSON_CreateObject(), *diff = diff_of(ends[0], ends[1]);
@@ -165,11 +166,11 @@ static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifes
 {
     if (manifest->supervisor_spec == NULL) return NULL;
     g_autofree char *path = api_path("/v1/supervisors/", manifest->supervisor, "");
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     struct fault fault;
-    if (!api_get(api, path, &reply)) return NULL;
-    message_autofree ProtobufCMessage *now =
-        json_decode_tolerant(&brood__supervisor_spec__descriptor, reply.body, reply.size, &fault);
+    if (!api_get(api, path, &response)) return NULL;
+    message_autofree ProtobufCMessage *now = json_decode_tolerant(
+        &brood__supervisor_spec__descriptor, response.body, response.size, &fault);
     message_autofree Brood__SupervisorSpec *next =
         supervisor_canonical_copy(manifest->supervisor_spec);
     if (now == NULL) return NULL;
@@ -180,13 +181,13 @@ static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifes
 /* The servers' plan has values only for children that exist. A reviewer wants the others too. */
 static void add_values(struct api *api, const struct manifest_set *set, cJSON *report)
 {
-    cJSON *answer = json_member(report, "manifests")->child;
+    cJSON *result = json_member(report, "manifests")->child;
     for (const cJSON *json = set->manifests->child; json != NULL;
-         json = json->next, answer = answer->next) {
+         json = json->next, result = result->next) {
         struct manifest manifest;
         struct fault fault;
         if (!manifest_from_json(json, &manifest, &fault)) continue;
-        cJSON_AddItemToObject(answer, "supervisor_diff", diff_of_supervisor(api, &manifest));
+        cJSON_AddItemToObject(result, "supervisor_diff", diff_of_supervisor(api, &manifest));
         for (size_t i = 0; i < manifest.count; i++) {
             cJSON *step = json_named(json_member(report, "plan"), manifest.children[i]->name);
             if (json_is(step, "action", "create"))
@@ -217,7 +218,7 @@ static void print_differences(const cJSON *report)
     } else if (global_options.output == OUTPUT_NAME) {
         cJSON_ArrayForEach(step, json_member(report, "plan"))
         {
-            if (!json_is(step, "action", "none")) puts(json_text_or_empty(step, "name"));
+            if (!json_is(step, "action", "none")) puts(json_string_or_empty(step, "name"));
         }
     } else {
         enum plan_style style = terminal_has_colours() ? PLAN_COLOURED : PLAN_PLAIN;

@@ -57,7 +57,7 @@ static const struct cli_option import_options[] = {
 static enum file_kind kind_of(const char *path)
 {
     struct stat status;
-    /* What may not be looked at must fail when it is read, and not pass as absent. */
+    /* A file that is not accessible must fail when it is read, and not pass as absent. */
     if (stat(path, &status) != 0) return errno == EACCES ? FILE_PRESENT : FILE_MISSING;
     return S_ISDIR(status.st_mode) ? FILE_DIRECTORY : FILE_PRESENT;
 }
@@ -100,13 +100,13 @@ static char *read_link(const char *path)
  * with 0. */
 static char *import_output_of(const char *const *command, GError **error)
 {
-    g_autofree char *output = NULL, *complaint = NULL;
+    g_autofree char *output = NULL, *errors = NULL;
     int status = 0;
     if (!g_spawn_sync(NULL, (char **)command, NULL, G_SPAWN_SEARCH_PATH, NULL, NULL, &output,
-                      &complaint, &status, error))
+                      &errors, &status, error))
         return NULL;
     if (status == 0) return g_steal_pointer(&output);
-    error_set(error, ERROR_FAILED, "%s failed: %.400s", command[0], g_strstrip(complaint));
+    error_set(error, ERROR_FAILED, "%s failed: %.400s", command[0], g_strstrip(errors));
     return NULL;
 }
 
@@ -144,8 +144,8 @@ static struct import_machine import_this_machine(const char *directory, bool may
 /* ---------------------------------------------------------------- --check: one start under another
  * name */
 
-#define POLL_MS 500       /* how soon an interrupt is noticed */
-#define PATIENCE_MS 30000 /* beyond the child's own time to stop */
+#define POLL_MS 500          /* how soon an interrupt is noticed */
+#define STOP_MARGIN_MS 30000 /* beyond the child's own time to stop */
 
 static volatile sig_atomic_t interrupted;
 
@@ -155,7 +155,8 @@ static void on_interrupt(int signal)
 }
 
 /* A process with the child's command line, or the supervisor of its format. */
-static bool is_rival(const struct draft *child, const char *process, const char *command)
+static bool is_conflicting_process(const struct draft *child, const char *process,
+                                   const char *command)
 {
     static const char *const supervisors[][2] = {
         {"supervisord", "^(\\S*python\\S* )?(\\S*/)?supervisord "},
@@ -180,9 +181,9 @@ static bool may_run_here(const struct draft *child)
     const struct import_machine *machine = child->import->machine;
     if (strcmp(child->format, "systemd") == 0 &&
         machine->kind("/run/systemd/system") != FILE_MISSING) {
-        const char *const ask[] = {
+        const char *const show[] = {
             "systemctl", "show", "--value", "--property=ActiveState", "--", child->original, NULL};
-        g_autofree char *state = import_output_of(ask, NULL);
+        g_autofree char *state = import_output_of(show, NULL);
         if (g_strcmp0(state, "inactive\n") != 0 && g_strcmp0(state, "failed\n") != 0) return true;
     }
     /* runsv and its kin keep this FIFO open. */
@@ -195,15 +196,15 @@ static bool may_run_here(const struct draft *child)
         g_string_append_printf(command, "%s ", word->valuestring);
     g_auto(GStrv) processes = machine->find("/proc", "[0-9]*");
     for (char **process = processes; *process != NULL; process++)
-        if (is_rival(child, *process, command->str)) return true;
+        if (is_conflicting_process(child, *process, command->str)) return true;
     return false;
 }
 
-/* Why a trial could do harm; NULL: no reason is known. `reply` has the child of its name. */
-static const char *danger_of(const struct draft *child, const struct reply *reply)
+/* Why a trial could do harm; NULL: no reason is known. `response` has the child of its name. */
+static const char *reason_not_to_try(const struct draft *child, const struct api_response *response)
 {
     if (child->is_job) return "it is a job, and would do its work";
-    if (reply->status != 404 && !json_is(reply->json, "state", "stopped"))
+    if (response->status != 404 && !json_is(response->json, "state", "stopped"))
         return "the cluster has a child of this name";
     return may_run_here(child) ? "it or its supervisor runs on this machine; stop that first"
                                : NULL;
@@ -211,7 +212,7 @@ static const char *danger_of(const struct draft *child, const struct reply *repl
 
 /* One start, in no group: no client should find it. */
 static bool create(struct api *api, const struct draft *child, const char *name,
-                   struct reply *reply)
+                   struct api_response *response)
 {
     static const char *const dropped[] = {"name", "restart", "count", "after", "groups"};
     g_autoptr(cJSON) spec = cJSON_Duplicate(child->spec, true);
@@ -220,46 +221,48 @@ static bool create(struct api *api, const struct draft *child, const char *name,
     cJSON_AddStringToObject(spec, "restart", "temporary");
     g_autofree char *path = api_path("/v1/children/", name, ""),
                     *body = cJSON_PrintUnformatted(spec);
-    return api_ask(api, &(struct question){.method = "PUT", .path = path, .body = body}, reply);
+    return api_send(api, &(struct api_request){.method = "PUT", .path = path, .body = body},
+                    response);
 }
 
 /* The spec bounds the time that a start takes. */
-static bool await_ready(struct api *api, const char *name, struct reply *reply)
+static bool await_ready(struct api *api, const char *name, struct api_response *response)
 {
     int64_t place_deadline_ms = monotonic_ms() + WAIT_PLACE_MS;
     for (struct wait_seen seen = {0};;) {
         struct wait wait = wait_for(WAIT_RUNNING, POLL_MS + WAIT_STABLE_MS);
         wait.seen = seen;
-        if (wait_child(api, name, &wait, reply)) return true;
+        if (wait_child(api, name, &wait, response)) return true;
         seen = wait.seen;
-        bool placing = reply->exit_code == EXIT_NOT_PLACED && monotonic_ms() < place_deadline_ms;
-        if (interrupted || (reply->exit_code != EXIT_TIMED_OUT && !placing)) return false;
+        bool placing = response->exit_code == EXIT_NOT_PLACED && monotonic_ms() < place_deadline_ms;
+        if (interrupted || (response->exit_code != EXIT_TIMED_OUT && !placing)) return false;
     }
 }
 
 static bool end(struct api *api, const char *name, enum wait_goal goal, int64_t timeout_ms,
-                struct reply *reply)
+                struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/children/", name, goal == WAIT_STOPPED ? "/stop" : "");
-    struct question question = {.method = goal == WAIT_STOPPED ? "POST" : "DELETE", .path = path};
+    struct api_request request = {.method = goal == WAIT_STOPPED ? "POST" : "DELETE", .path = path};
     struct wait wait = wait_for(goal, timeout_ms);
-    return api_ask(api, &question, reply) && wait_child(api, name, &wait, reply);
+    return api_send(api, &request, response) && wait_child(api, name, &wait, response);
 }
 
 static bool try_child(struct api *api, const struct draft *child)
 {
     g_autofree char *name = g_strdup_printf("%.40s.check-%08x", child->name, g_random_int());
-    reply_autoclear struct reply reply = {0};
-    int64_t stop_ms = (int64_t)json_number(child->spec, "shutdown_ms") + PATIENCE_MS;
+    g_auto(api_response) response = {0};
+    int64_t stop_ms = (int64_t)json_number(child->spec, "shutdown_ms") + STOP_MARGIN_MS;
     int64_t begun_ms = monotonic_ms();
-    bool ready = create(api, child, name, &reply) && await_ready(api, name, &reply);
+    bool ready = create(api, child, name, &response) && await_ready(api, name, &response);
     int64_t ready_ms = monotonic_ms();
     const char *wrong = NULL;
-    if (!ready) wrong = interrupted ? "interrupted" : reply.error;
-    else if (!json_is(reply.json, "state", "running"))
+    if (!ready) wrong = interrupted ? "interrupted" : response.error;
+    else if (!json_is(response.json, "state", "running"))
         wrong = "it exited by itself: is it a job, or does it go into the background?";
-    else if (!end(api, name, WAIT_STOPPED, stop_ms, &reply)) wrong = reply.error;
-    else if (json_text(reply.json, "failure") != NULL) wrong = json_text(reply.json, "reason");
+    else if (!end(api, name, WAIT_STOPPED, stop_ms, &response)) wrong = response.error;
+    else if (json_string(response.json, "failure") != NULL)
+        wrong = json_string(response.json, "reason");
     bool good = wrong == NULL;
     if (good) {
         fprintf(stderr, "checked: %s: ready after %d ms, stopped after %d ms\n", child->name,
@@ -267,8 +270,8 @@ static bool try_child(struct api *api, const struct draft *child)
     } else {
         fprintf(stderr, "failed: %s: %s\n", child->name, wrong);
     }
-    if (end(api, name, WAIT_REMOVED, stop_ms, &reply) || reply.status == 404) return good;
-    fprintf(stderr, "failed: %s: %s may be left over: %s\n", child->name, name, reply.error);
+    if (end(api, name, WAIT_REMOVED, stop_ms, &response) || response.status == 404) return good;
+    fprintf(stderr, "failed: %s: %s may be left over: %s\n", child->name, name, response.error);
     return false;
 }
 
@@ -286,9 +289,9 @@ static int import_check(const struct import *import)
         const struct draft *child = import->children->pdata[i];
         g_autofree char *path =
             api_path("/v1/children/", child->name, json_member(child->spec, "count") ? "-0" : "");
-        reply_autoclear struct reply reply = {0};
-        if (!api_get(api, path, &reply) && reply.status != 404) return reply_fail(&reply);
-        const char *danger = danger_of(child, &reply);
+        g_auto(api_response) response = {0};
+        if (!api_get(api, path, &response) && response.status != 404) return api_fail(&response);
+        const char *danger = reason_not_to_try(child, &response);
         if (danger != NULL) fprintf(stderr, "not checked: %s: %s\n", child->name, danger);
         else if (!try_child(api, child)) exit_code = EXIT_FAILED;
     }

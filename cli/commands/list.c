@@ -41,7 +41,7 @@ static char *list_path(void)
     GString *path = g_string_new("/v1/children");
     for (size_t i = 0; i < G_N_ELEMENTS(filters); i++) {
         if (filters[i].value == NULL) continue;
-        g_autofree char *value = encoded(filters[i].value);
+        g_autofree char *value = url_encode(filters[i].value);
         g_string_append_printf(path, "%c%s=%s", strchr(path->str, '?') == NULL ? '?' : '&',
                                filters[i].name, value);
     }
@@ -94,30 +94,30 @@ static bool has_wanted_meta(const cJSON *child)
 {
     for (char **wanted = options.meta; *wanted != NULL; wanted++) {
         g_auto(GStrv) pair = g_strsplit(*wanted, "=", 2);
-        const char *value = json_text(json_member(child, "meta"), pair[0]);
+        const char *value = json_string(json_member(child, "meta"), pair[0]);
         if (value == NULL || (pair[1] != NULL && strcmp(value, pair[1]) != 0)) return false;
     }
     return true;
 }
 
 /* The servers keep `meta` packed and have no index of it, so this filter is the client's. */
-static void filter_by_meta(struct reply *reply)
+static void filter_by_meta(struct api_response *response)
 {
-    cJSON *items = json_member(reply->json, "items");
+    cJSON *items = json_member(response->json, "items");
     for (cJSON *child = cJSON_GetArrayItem(items, 0), *next = NULL; child != NULL; child = next) {
         next = child->next;
         if (!has_wanted_meta(child)) cJSON_Delete(cJSON_DetachItemViaPointer(items, child));
     }
-    g_free(reply->body);
-    reply->body = cJSON_PrintUnformatted(reply->json);
+    g_free(response->body);
+    response->body = cJSON_PrintUnformatted(response->json);
 }
 
-static void print_children(struct reply *reply)
+static void print_children(struct api_response *response)
 {
-    if (options.meta != NULL) filter_by_meta(reply);
-    cJSON *items = json_member(reply->json, "items"), *item = NULL;
+    if (options.meta != NULL) filter_by_meta(response);
+    cJSON *items = json_member(response->json, "items"), *item = NULL;
     switch (global_options.output) {
-    case OUTPUT_JSON: printf("%s\n", reply->body); break;
+    case OUTPUT_JSON: printf("%s\n", response->body); break;
     case OUTPUT_NAME: cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item)); break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: {
@@ -135,12 +135,12 @@ static int watch_children(struct api *api, const char *path)
 {
     uint64_t index = 0;
     for (;;) {
-        reply_autoclear struct reply reply = {0};
-        if (!pages_get(api, path, index, WATCH_QUERY_MS, &reply)) return reply_fail(&reply);
-        bool news = reply.index != index;
-        index = MAX(reply.index, 1);
-        bool many = cJSON_GetArraySize(pages_items(&reply)) > 1000;
-        if (news) print_children(&reply);
+        g_auto(api_response) response = {0};
+        if (!pages_get(api, path, index, WATCH_QUERY_MS, &response)) return api_fail(&response);
+        bool changed = response.index != index;
+        index = MAX(response.index, 1);
+        bool many = cJSON_GetArraySize(pages_items(&response)) > 1000;
+        if (changed) print_children(&response);
         if (ferror(stdout)) return EXIT_FAILED;
         if (many) index = 0;
         g_usleep((many ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
@@ -151,9 +151,9 @@ static int run_ps(const struct invocation *call)
 {
     g_autofree char *path = list_path();
     if (options.watch) return watch_children(call->api, path);
-    reply_autoclear struct reply reply = {0};
-    if (!pages_get(call->api, path, 0, 0, &reply)) return reply_fail(&reply);
-    print_children(&reply);
+    g_auto(api_response) response = {0};
+    if (!pages_get(call->api, path, 0, 0, &response)) return api_fail(&response);
+    print_children(&response);
     return EXIT_DONE;
 }
 
@@ -167,9 +167,9 @@ const struct command ps_command = {
 };
 
 /* The newest ones, newest last. */
-static void show_events(const struct reply *reply)
+static void show_events(const struct api_response *response)
 {
-    const cJSON *items = pages_items(reply), *event = NULL;
+    const cJSON *items = pages_items(response), *event = NULL;
     int skip = cJSON_GetArraySize(items) - SHOWN_EVENTS;
     if (cJSON_GetArraySize(items) > 0) puts("events");
     cJSON_ArrayForEach(event, items)
@@ -185,15 +185,15 @@ static int run_show(const struct invocation *call)
     int exit_code = EXIT_DONE;
     g_autofree char *path = api_path("/v1/children/", call->arguments[0], "");
     g_autofree char *events_path = g_strconcat(path, "/events", NULL);
-    reply_autoclear struct reply reply = {0}, events = {0};
-    if (!api_get(call->api, path, &reply)) {
-        exit_code = reply_fail(&reply);
+    g_auto(api_response) response = {0}, events = {0};
+    if (!api_get(call->api, path, &response)) {
+        exit_code = api_fail(&response);
     } else if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply.body);
+        printf("%s\n", response.body);
     } else if (global_options.output == OUTPUT_NAME) {
-        printf("%s\n", name_of(reply.json));
+        printf("%s\n", name_of(response.json));
     } else {
-        show_child(reply.json);
+        show_child(response.json);
         if (api_get(call->api, events_path, &events)) show_events(&events);
     }
     return exit_code;

@@ -29,13 +29,13 @@ static const struct cli_option logs_options[] = {
 
 /* ---------------------------------------------------------------- following */
 
-static void say_why_it_ends(struct api *api, const char *name)
+static void print_end_reason(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "");
-    reply_autoclear struct reply reply = {0};
-    api_get(api, path, &reply);
-    if (json_is(reply.json, "state", "completed") || json_is(reply.json, "state", "failed"))
-        fprintf(stderr, "brood: '%s' has %s\n", name, json_text(reply.json, "state"));
+    g_auto(api_response) response = {0};
+    api_get(api, path, &response);
+    if (json_is(response.json, "state", "completed") || json_is(response.json, "state", "failed"))
+        fprintf(stderr, "brood: '%s' has %s\n", name, json_string(response.json, "state"));
     else fprintf(stderr, "brood: '%s' was removed\n", name);
 }
 
@@ -43,33 +43,34 @@ static void say_why_it_ends(struct api *api, const char *name)
 static int follow(struct api *api, const char *name, const char *path)
 {
     struct log_follower follower = {.out = stdout};
-    int64_t heard_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
-    uint64_t index = 0;               /* the newest that a server has had */
+    int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
+    uint64_t index = 0;                 /* the newest that a server has had */
     api_learn_servers(api);
     for (;;) {
         bool resumes = log_follower_has_begun(&follower);
         g_autofree char *query = log_follower_path(&follower, path);
-        struct question question = {.method = "GET", .path = query};
-        reply_autoclear struct reply reply = {0};
-        api_stream(api, &question, log_follower_take, &follower, &reply);
+        struct api_request request = {.method = "GET", .path = query};
+        g_auto(api_response) response = {0};
+        api_stream(api, &request, log_follower_feed, &follower, &response);
         /* A server that was just started may not know the child yet. */
-        bool behind = resumes && reply.status == 404 && reply.index < index;
-        bool removed = reply.exit_code == EXIT_DONE || (resumes && reply.status == 404 && !behind);
-        index = MAX(index, reply.index);
+        bool behind = resumes && response.status == 404 && response.index < index;
+        bool removed =
+            response.exit_code == EXIT_DONE || (resumes && response.status == 404 && !behind);
+        index = MAX(index, response.index);
         int64_t now_ms = monotonic_ms();
-        if (reply.begun) heard_ms = now_ms;
-        bool lost =
-            behind || (reply.exit_code == EXIT_NO_SERVER && now_ms - heard_ms < RESUME_LIMIT_MS);
+        if (response.begun) contact_ms = now_ms;
+        bool lost = behind ||
+                    (response.exit_code == EXIT_NO_SERVER && now_ms - contact_ms < RESUME_LIMIT_MS);
         int exit_code = EXIT_DONE;
-        if (removed && options.epoch == ANY_EPOCH) say_why_it_ends(api, name);
-        else if (!removed && !lost) exit_code = reply_fail(&reply);
+        if (removed && options.epoch == ANY_EPOCH) print_end_reason(api, name);
+        else if (!removed && !lost) exit_code = api_fail(&response);
         if (removed || !lost) return exit_code;
         log_follower_begin_again(&follower);
         g_usleep(RESUME_PAUSE_MS * 1000);
     }
 }
 
-/* ---------------------------------------------------------------- asking */
+/* ---------------------------------------------------------------- requests */
 
 static void on_log(const char *bytes, size_t size, void *data)
 {
@@ -80,10 +81,10 @@ static void on_log(const char *bytes, size_t size, void *data)
 
 static int read_once(struct api *api, const char *path)
 {
-    struct question question = {.method = "GET", .path = path};
-    reply_autoclear struct reply reply = {0};
-    api_stream(api, &question, on_log, NULL, &reply);
-    return reply.exit_code == EXIT_DONE ? EXIT_DONE : reply_fail(&reply);
+    struct api_request request = {.method = "GET", .path = path};
+    g_auto(api_response) response = {0};
+    api_stream(api, &request, on_log, NULL, &response);
+    return response.exit_code == EXIT_DONE ? EXIT_DONE : api_fail(&response);
 }
 
 /* The newest event of a run whose `field` differs from that of the latest run, or NULL. */
@@ -92,7 +93,7 @@ static const cJSON *find_earlier_run(const cJSON *events, const char *field)
     const cJSON *latest = NULL;
     for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
         const cJSON *event = cJSON_GetArrayItem(events, i);
-        const char *node = json_text(event, "node");
+        const char *node = json_string(event, "node");
         if (node == NULL || json_number(event, "incarnation") == 0) continue; /* it did not run */
         if (latest == NULL) latest = json_member(event, field);
         if (!cJSON_Compare(json_member(event, field), latest, true)) return event;
@@ -100,16 +101,16 @@ static const cJSON *find_earlier_run(const cJSON *events, const char *field)
     return NULL;
 }
 
-/* A child that has moved left output on its former node: says on stderr how to read it. */
+/* A child that has moved left output on its former node: prints on stderr how to read it. */
 static void mention_earlier_run(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/events");
-    reply_autoclear struct reply reply = {0};
-    if (api_get(api, path, &reply)) {
-        const cJSON *event = find_earlier_run(json_member(reply.json, "items"), "node");
+    g_auto(api_response) response = {0};
+    if (api_get(api, path, &response)) {
+        const cJSON *event = find_earlier_run(json_member(response.json, "items"), "node");
         if (event != NULL) {
             fprintf(stderr, "brood: before this it ran on %s: brood logs %s --epoch %.0f\n",
-                    json_text(event, "node"), name, json_number(event, "epoch"));
+                    json_string(event, "node"), name, json_number(event, "epoch"));
         }
     }
 }
@@ -118,10 +119,10 @@ static void mention_earlier_run(struct api *api, const char *name)
 static int find_previous_epoch(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/events");
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     if (options.epoch != ANY_EPOCH) return command_fail(EXIT_USAGE, "give --previous or --epoch");
-    if (!api_get(api, path, &reply)) return reply_fail(&reply);
-    const cJSON *event = find_earlier_run(json_member(reply.json, "items"), "epoch");
+    if (!api_get(api, path, &response)) return api_fail(&response);
+    const cJSON *event = find_earlier_run(json_member(response.json, "items"), "epoch");
     if (event == NULL)
         return command_fail(EXIT_NOT_FOUND, "the recent events show no earlier epoch of '%s'",
                             name);
@@ -134,8 +135,8 @@ static int run_logs(const struct invocation *call)
     int exit_code = EXIT_DONE;
     if (global_options.output == OUTPUT_JSON)
         return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
-    g_autofree char *name = encoded(call->arguments[0]);
-    g_autofree char *stream = encoded(options.stream == NULL ? "both" : options.stream);
+    g_autofree char *name = url_encode(call->arguments[0]);
+    g_autofree char *stream = url_encode(options.stream == NULL ? "both" : options.stream);
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT, name, stream,
                     options.tail);

@@ -18,7 +18,7 @@ static const struct cli_option message_options[] = {
     {0},
 };
 
-/* The message: as it is given, or "-" for what stdin has. NULL after saying why not. */
+/* The message: as it is given, or "-" for what stdin has. NULL after an error message. */
 static char *read_message(const char *given)
 {
     if (strcmp(given, "-") != 0) return g_strdup(given);
@@ -32,7 +32,7 @@ static char *read_message(const char *given)
 static void cell_status(struct table *table, const cJSON *reply)
 {
     bool good = json_is(reply, "status", "ok");
-    table_add_coloured(table, json_text(reply, "status"),
+    table_add_coloured(table, json_string(reply, "status"),
                        state_colour(good ? "running" : "failed"));
 }
 
@@ -40,7 +40,7 @@ static void cell_status(struct table *table, const cJSON *reply)
 static void cell_body(struct table *table, const cJSON *reply)
 {
     g_autofree char *body = cJSON_PrintUnformatted(json_member(reply, "body"));
-    table_add(table, json_is(reply, "status", "ok") ? body : json_text(reply, "detail"));
+    table_add(table, json_is(reply, "status", "ok") ? body : json_string(reply, "detail"));
 }
 
 static const struct column member_columns[] = {
@@ -51,24 +51,24 @@ static const struct column member_columns[] = {
     {0},
 };
 
-static void print_published(const struct reply *reply, const char *group)
+static void print_published(const struct api_response *response, const char *group)
 {
     const cJSON *failure = NULL;
-    printf("%s: sent to %.0f\n", group, json_number(reply->json, "count"));
-    cJSON_ArrayForEach(failure, json_member(reply->json, "failed"))
+    printf("%s: sent to %.0f\n", group, json_number(response->json, "count"));
+    cJSON_ArrayForEach(failure, json_member(response->json, "failed"))
     {
-        g_autofree char *detail = text_for_terminal(json_text(failure, "detail"));
-        fprintf(stderr, "brood: %s: %s\n", json_text(failure, "name"), detail);
+        g_autofree char *detail = text_for_terminal(json_string(failure, "detail"));
+        fprintf(stderr, "brood: %s: %s\n", json_string(failure, "name"), detail);
     }
 }
 
-static void print_reply(const struct reply *reply, const char *name, bool is_call)
+static void print_response(const struct api_response *response, const char *name, bool is_call)
 {
     bool raw = global_options.output == OUTPUT_JSON;
-    if (raw || (is_call && !options.group)) printf("%s\n", reply->body);
+    if (raw || (is_call && !options.group)) printf("%s\n", response->body);
     else if (is_call)
-        show_table(columns_table(member_columns, json_member(reply->json, "replies")));
-    else if (options.group) print_published(reply, name);
+        show_table(columns_table(member_columns, json_member(response->json, "replies")));
+    else if (options.group) print_published(response, name);
     else printf("%s: sent\n", name);
 }
 
@@ -77,18 +77,19 @@ static int deliver(const struct invocation *call, bool is_call)
     int exit_code = EXIT_DONE;
     g_autofree char *message = read_message(call->arguments[1]);
     if (message == NULL) return EXIT_FAILED;
-    g_autofree char *name = encoded(call->arguments[0]);
+    g_autofree char *name = url_encode(call->arguments[0]);
     g_autofree char *path = g_strdup_printf("/v1/%s/%s/%s?timeout_ms=%" G_GINT64_FORMAT,
                                             options.group ? "groups" : "names", name,
                                             is_call ? "call" : "messages", options.timeout_ms);
-    reply_autoclear struct reply reply = {0};
-    struct question question = {.method = "POST",
-                                .path = path,
-                                .body = message,
-                                .once = true,
-                                .wait_ms = (uint64_t)options.timeout_ms};
-    if (api_ask(call->api, &question, &reply)) print_reply(&reply, call->arguments[0], is_call);
-    else exit_code = reply_fail(&reply);
+    g_auto(api_response) response = {0};
+    struct api_request request = {.method = "POST",
+                                  .path = path,
+                                  .body = message,
+                                  .once = true,
+                                  .wait_ms = (uint64_t)options.timeout_ms};
+    if (api_send(call->api, &request, &response))
+        print_response(&response, call->arguments[0], is_call);
+    else exit_code = api_fail(&response);
     return exit_code;
 }
 

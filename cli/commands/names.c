@@ -21,7 +21,7 @@ static const struct cli_option register_options[] = {
     {0},
 };
 
-/* "key=value" texts as members of an object; false after saying which one is none. */
+/* "key=value" texts as members of an object; false after an error message. */
 static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers)
 {
     cJSON *object = cJSON_AddObjectToObject(body, field);
@@ -59,17 +59,17 @@ static char *make_body(const char *address)
     return text;
 }
 
-static int ask(struct api *api, const char *method, const char *name, const char *body,
-               const char *const *headers)
+static int send_and_print(struct api *api, const char *method, const char *name, const char *body,
+                          const char *const *headers)
 {
     int exit_code = EXIT_DONE;
     g_autofree char *path = api_path("/v1/names/", name, "");
-    struct question question = {.method = method, .path = path, .body = body, .headers = headers};
-    reply_autoclear struct reply reply = {0};
-    if (!api_ask(api, &question, &reply)) exit_code = reply_fail(&reply);
+    struct api_request request = {.method = method, .path = path, .body = body, .headers = headers};
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
     else if (body == NULL || global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else if (global_options.output == OUTPUT_JSON) printf("%s\n", reply.body);
-    else show_place(reply.json);
+    else if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
+    else show_place(response.json);
     return exit_code;
 }
 
@@ -78,8 +78,8 @@ static int run_register(const struct invocation *call)
     static const char *const create_only[] = {"If-None-Match: *", NULL};
     char *body = make_body(call->arguments[1]);
     if (body == NULL) return EXIT_USAGE;
-    int exit_code =
-        ask(call->api, "PUT", call->arguments[0], body, options.create ? create_only : NULL);
+    int exit_code = send_and_print(call->api, "PUT", call->arguments[0], body,
+                                   options.create ? create_only : NULL);
     cJSON_free(body);
     return exit_code;
 }
@@ -99,7 +99,7 @@ const struct command register_command = {
 
 static int run_unregister(const struct invocation *call)
 {
-    return ask(call->api, "DELETE", call->arguments[0], NULL, NULL);
+    return send_and_print(call->api, "DELETE", call->arguments[0], NULL, NULL);
 }
 
 const struct command unregister_command = {
@@ -115,16 +115,16 @@ static int run_whereis(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
     g_autofree char *path = api_path("/v1/names/", call->arguments[0], "");
-    reply_autoclear struct reply reply = {0};
-    if (!api_get(call->api, path, &reply)) {
-        exit_code = reply_fail(&reply);
+    g_auto(api_response) response = {0};
+    if (!api_get(call->api, path, &response)) {
+        exit_code = api_fail(&response);
     } else if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply.body);
+        printf("%s\n", response.body);
     } else if (global_options.output == OUTPUT_NAME) {
-        const char *node = json_text(reply.json, "node");
+        const char *node = json_string(response.json, "node");
         printf("%s\n", node == NULL ? "" : node);
     } else {
-        show_place(reply.json);
+        show_place(response.json);
     }
     return exit_code;
 }

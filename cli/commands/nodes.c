@@ -65,14 +65,14 @@ static const struct cli_option drain_options[] = {
     {0},
 };
 
-static void print_node(const char *name, const struct reply *reply)
+static void print_node(const char *name, const struct api_response *response)
 {
-    const char *state = json_text(reply->json, "state");
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply->body);
+    const char *state = json_string(response->json, "state");
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
     else printf("%s: %s\n", name, state == NULL ? "accepted" : state);
 }
 
-/* Says which of `moved`, the children that ran on the node, no other node takes. */
+/* Reports which of `moved`, the children that ran on the node, no other node takes. */
 static int name_unplaced(struct api *api, const cJSON *moved)
 {
     int exit_code = EXIT_DONE;
@@ -82,11 +82,11 @@ static int name_unplaced(struct api *api, const cJSON *moved)
     cJSON_ArrayForEach(child, moved)
     {
         const char *name = name_of(child);
-        reply_autoclear struct reply reply = {0};
+        g_auto(api_response) response = {0};
         /* Those that are starting elsewhere are not waited for. */
-        if (!wait_child(api, name, &wait, &reply) && reply.exit_code == EXIT_NOT_PLACED) {
+        if (!wait_child(api, name, &wait, &response) && response.exit_code == EXIT_NOT_PLACED) {
             exit_code = command_fail(EXIT_NOT_PLACED, "%s runs nowhere now: %s", name,
-                                     json_text(reply.json, "reason"));
+                                     json_string(response.json, "reason"));
         }
     }
     return exit_code;
@@ -102,16 +102,17 @@ static int run_drain(const struct invocation *call)
             : g_strdup_printf("{\"deadline_ms\":%" G_GINT64_FORMAT "}", options.deadline_ms);
     g_autofree char *there = api_path("/v1/children?node=", name, "");
     g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
-    reply_autoclear struct reply children = {0}, reply = {0};
-    struct question question = {.method = "POST", .path = path, .body = body};
+    g_auto(api_response) children = {0}, response = {0};
+    struct api_request request = {.method = "POST", .path = path, .body = body};
     int exit_code = EXIT_DONE;
     if (!pages_get(api, there, 0, 0, &children)) {
-        exit_code = reply_fail(&children);
-    } else if (!api_ask(api, &question, &reply) ||
-               (!options.no_wait && !wait_node(api, name, "drained", options.timeout_ms, &reply))) {
-        exit_code = reply_fail(&reply);
+        exit_code = api_fail(&children);
+    } else if (!api_send(api, &request, &response) ||
+               (!options.no_wait &&
+                !wait_node(api, name, "drained", options.timeout_ms, &response))) {
+        exit_code = api_fail(&response);
     } else {
-        print_node(name, &reply);
+        print_node(name, &response);
         fflush(stdout);
         if (!options.no_wait) exit_code = name_unplaced(api, pages_items(&children));
     }
@@ -133,13 +134,13 @@ static int run_undrain(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
     g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "/undrain");
-    reply_autoclear struct reply reply = {0};
-    if (api_ask(call->api, &(struct question){.method = "POST", .path = path}, &reply)) {
-        print_node(call->arguments[0], &reply);
+    g_auto(api_response) response = {0};
+    if (api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response)) {
+        print_node(call->arguments[0], &response);
         if (global_options.output == OUTPUT_TABLE)
             puts("What was moved away stays where it is now; brood rebalance evens the nodes out.");
     } else {
-        exit_code = reply_fail(&reply);
+        exit_code = api_fail(&response);
     }
     return exit_code;
 }
@@ -157,9 +158,9 @@ static int run_nodes_remove(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
     g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
-    reply_autoclear struct reply reply = {0};
-    if (!api_ask(call->api, &(struct question){.method = "DELETE", .path = path}, &reply))
-        exit_code = reply_fail(&reply);
+    g_auto(api_response) response = {0};
+    if (!api_send(call->api, &(struct api_request){.method = "DELETE", .path = path}, &response))
+        exit_code = api_fail(&response);
     else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", call->arguments[0]);
     return exit_code;
 }
@@ -208,11 +209,11 @@ static int run_nodes_set(const struct invocation *call)
             return command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
     g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
     g_autofree char *body = patch_of_options();
-    reply_autoclear struct reply reply = {0};
-    if (!api_ask(call->api, &(struct question){.method = "PATCH", .path = path, .body = body},
-                 &reply))
-        return reply_fail(&reply);
-    print_node(call->arguments[0], &reply);
+    g_auto(api_response) response = {0};
+    if (!api_send(call->api, &(struct api_request){.method = "PATCH", .path = path, .body = body},
+                  &response))
+        return api_fail(&response);
+    print_node(call->arguments[0], &response);
     return EXIT_DONE;
 }
 
@@ -254,18 +255,18 @@ static void print_moves(const cJSON *plan)
     if (!json_true(plan, "complete")) printf("… and more\n");
 }
 
-static void print_rebalance(const struct reply *reply)
+static void print_rebalance(const struct api_response *response)
 {
     const cJSON *move = NULL;
     if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", reply->body);
+        printf("%s\n", response->body);
     } else if (options.policy != NULL) {
-        printf("rebalance: %s\n", json_text(reply->json, "rebalance"));
+        printf("rebalance: %s\n", json_string(response->json, "rebalance"));
     } else if (global_options.output == OUTPUT_NAME) {
-        cJSON_ArrayForEach(move, json_member(reply->json, "moves"))
-            printf("%s\n", json_text(move, "name"));
+        cJSON_ArrayForEach(move, json_member(response->json, "moves"))
+            printf("%s\n", json_string(move, "name"));
     } else {
-        print_moves(reply->json);
+        print_moves(response->json);
     }
 }
 
@@ -280,11 +281,11 @@ static int run_rebalance(const struct invocation *call)
         options.policy == NULL ? NULL : g_strdup_printf("{\"rebalance\":\"%s\"}", options.policy);
     const char *dry = options.dry_run ? "?dry_run" : "";
     g_autofree char *path = g_strconcat(body == NULL ? "/v1/rebalance" : "/v1/cluster", dry, NULL);
-    struct question question = {
+    struct api_request request = {
         .method = body == NULL ? "POST" : "PATCH", .path = path, .body = body};
-    reply_autoclear struct reply reply = {0};
-    if (!api_ask(call->api, &question, &reply)) exit_code = reply_fail(&reply);
-    else print_rebalance(&reply);
+    g_auto(api_response) response = {0};
+    if (!api_send(call->api, &request, &response)) exit_code = api_fail(&response);
+    else print_rebalance(&response);
     return exit_code;
 }
 

@@ -30,36 +30,36 @@ static const struct cli_option run_options[] = {
 };
 
 /* Did this very write change the record? */
-static bool has_changed(const struct reply *reply)
+static bool has_changed(const struct api_response *response)
 {
-    return (uint64_t)json_number(reply->json, "modify_index") == reply->index;
+    return (uint64_t)json_number(response->json, "modify_index") == response->index;
 }
 
-/* What a good answer to the write says. */
-static const char *outcome(const struct reply *reply)
+/* Describes a successful response to the write. */
+static const char *outcome(const struct api_response *response)
 {
     if (options.dry_run) return "accepted (dry run): nothing was changed";
-    if (reply->status == 201) return "created";
-    return has_changed(reply) ? "changed" : "unchanged";
+    if (response->status == 201) return "created";
+    return has_changed(response) ? "changed" : "unchanged";
 }
 
-static bool put_child(struct api *api, const cJSON *spec, struct reply *reply)
+static bool put_child(struct api *api, const cJSON *spec, struct api_response *response)
 {
-    const char *supervisor = json_text(spec, "supervisor");
-    g_autofree char *name = encoded(json_text(spec, "name"));
-    g_autofree char *above = encoded(supervisor == NULL ? "default" : supervisor);
+    const char *supervisor = json_string(spec, "supervisor");
+    g_autofree char *name = url_encode(json_string(spec, "name"));
+    g_autofree char *above = url_encode(supervisor == NULL ? "default" : supervisor);
     g_autofree char *path = options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
                                         : g_strconcat("/v1/children/", name, NULL);
     g_autofree char *query = g_strconcat(path, options.dry_run ? "?dry_run" : "", NULL);
     g_autofree char *body = cJSON_PrintUnformatted(spec);
-    struct question question = {.method = options.new ? "POST" : "PUT",
-                                .path = query,
-                                .body = body,
-                                .awaits_room = !options.dry_run};
-    return api_ask(api, &question, reply);
+    struct api_request request = {.method = options.new ? "POST" : "PUT",
+                                  .path = query,
+                                  .body = body,
+                                  .retries_conflict = !options.dry_run};
+    return api_send(api, &request, response);
 }
 
-/* What was there before this was asked. */
+/* The child as it was before this command. */
 struct former {
     bool there, over;
     uint64_t epoch;
@@ -69,112 +69,114 @@ struct former {
 /* Has it ended by itself? A child that was stopped stays down until `brood start`. */
 static bool is_over(const cJSON *child)
 {
-    const char *state = json_text(child, "state");
+    const char *state = json_string(child, "state");
     bool ended = g_strcmp0(state, "completed") == 0 || g_strcmp0(state, "failed") == 0;
     return ended && !wait_stays_down(child);
 }
 
-static struct former look_up(struct api *api, const char *name)
+static struct former get_former(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "");
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     struct former former = {.there = false};
-    if (api_get(api, path, &reply)) {
+    if (api_get(api, path, &response)) {
         former.there = true;
-        former.over = is_over(reply.json);
-        former.epoch = (uint64_t)json_number(reply.json, "epoch");
-        former.end = g_strdup(job_last_end(reply.json));
+        former.over = is_over(response.json);
+        former.epoch = (uint64_t)json_number(response.json, "epoch");
+        former.end = g_strdup(job_last_end(response.json));
     }
     return former;
 }
 
 /* `run` is imperative: it starts a child that had ended and that the write did not restart.
  * If-Match makes sure that a retried request runs a job only once. */
-static bool start_again(struct api *api, const char *name, struct reply *reply)
+static bool start_again(struct api *api, const char *name, struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/start");
     g_autofree char *match = g_strdup_printf("If-Match: \"%" G_GUINT64_FORMAT "\"",
-                                             (uint64_t)json_number(reply->json, "modify_index"));
+                                             (uint64_t)json_number(response->json, "modify_index"));
     const char *const headers[] = {match, NULL};
-    struct question question = {.method = "POST", .path = path, .headers = headers};
-    return api_ask(api, &question, reply);
+    struct api_request request = {.method = "POST", .path = path, .headers = headers};
+    return api_send(api, &request, response);
 }
 
 /* A running job cannot run a second time under the same name. A changed spec is not a second run:
  * it replaces the first. */
-static bool refuse_second_run(const char *name, const struct former *former, struct reply *reply)
+static bool refuse_second_run(const char *name, const struct former *former,
+                              struct api_response *response)
 {
-    const cJSON *spec = json_member(reply->json, "spec");
-    bool same = former->there && !former->over && !is_over(reply->json) && !has_changed(reply) &&
-                !wait_stays_down(reply->json) &&
-                former->epoch == (uint64_t)json_number(reply->json, "epoch");
+    const cJSON *spec = json_member(response->json, "spec");
+    bool same = former->there && !former->over && !is_over(response->json) &&
+                !has_changed(response) && !wait_stays_down(response->json) &&
+                former->epoch == (uint64_t)json_number(response->json, "epoch");
     if (!same || former->epoch == 0 || json_is(spec, "restart", "permanent")) return false;
-    g_free(reply->error);
-    reply->error = g_strdup_printf("%s has not ended since its last run: not run again", name);
-    reply->exit_code = EXIT_CONFLICT;
+    g_free(response->error);
+    response->error = g_strdup_printf("%s has not ended since its last run: not run again", name);
+    response->exit_code = EXIT_CONFLICT;
     return true;
 }
 
-static bool is_chatty(void)
+static bool prints_progress(void)
 {
     return output_is_for_people() && !options.attach; /* then all that is printed is the job's */
 }
 
 /* Writes the spec, and sees to it that this leads to a run. */
-static bool begin(struct api *api, const cJSON *spec, struct former *former, struct reply *reply)
+static bool begin(struct api *api, const cJSON *spec, struct former *former,
+                  struct api_response *response)
 {
-    const char *name = json_text(spec, "name");
-    if (!options.new && !options.dry_run) *former = look_up(api, name);
-    if (!put_child(api, spec, reply)) return false;
-    if (is_chatty()) printf("%s: %s\n", name, outcome(reply));
+    const char *name = json_string(spec, "name");
+    if (!options.new && !options.dry_run) *former = get_former(api, name);
+    if (!put_child(api, spec, response)) return false;
+    if (prints_progress()) printf("%s: %s\n", name, outcome(response));
     fflush(stdout);
-    if (!former->over || !is_over(reply->json) ||
-        former->epoch != (uint64_t)json_number(reply->json, "epoch"))
-        return !refuse_second_run(name, former, reply);
-    if (!start_again(api, name, reply)) return false;
-    if (is_chatty()) printf("%s: started again\n", name);
+    if (!former->over || !is_over(response->json) ||
+        former->epoch != (uint64_t)json_number(response->json, "epoch"))
+        return !refuse_second_run(name, former, response);
+    if (!start_again(api, name, response)) return false;
+    if (prints_progress()) printf("%s: started again\n", name);
     return true;
 }
 
-static void print_result(const char *name, const struct reply *reply, bool waited)
+static void print_result(const char *name, const struct api_response *response, bool waited)
 {
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", reply->body);
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
     else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else if (waited) show_state_line(name, reply->json);
+    else if (waited) show_state_line(name, response->json);
 }
 
 static int await_end(struct api *api, const char *name, const struct former *former,
-                     struct reply *reply)
+                     struct api_response *response)
 {
     struct job job = {.name = name,
                       .timeout_ms = options.timeout_ms >= 0 ? options.timeout_ms : INT64_MAX,
                       .shows_output = options.attach,
                       .former_epoch = former->epoch,
                       .former_end = former->end};
-    int exit_code = job_await(api, &job, reply);
-    if (exit_code == EXIT_DONE && !options.attach) print_result(name, reply, true);
+    int exit_code = job_await(api, &job, response);
+    if (exit_code == EXIT_DONE && !options.attach) print_result(name, response, true);
     return exit_code;
 }
 
 static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
 {
-    const char *name = json_text(spec, "name");
+    const char *name = json_string(spec, "name");
     bool waits = !options.no_wait && !options.dry_run;
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
     struct former former = {.there = false};
-    bool good = begin(api, spec, &former, &reply);
+    bool good = begin(api, spec, &former, &response);
     if (good && waits && to_its_end) {
-        exit_code = await_end(api, name, &former, &reply);
+        exit_code = await_end(api, name, &former, &response);
     } else {
         if (good && waits) {
             struct wait wait = wait_for_option(WAIT_RUNNING, options.timeout_ms);
-            wait.index = reply.index;
-            wait.generation = (uint64_t)json_number(reply.json, "generation");
-            good = wait_child(api, name, &wait, &reply);
+            wait.index = response.index;
+            wait.generation = (uint64_t)json_number(response.json, "generation");
+            good = wait_child(api, name, &wait, &response);
         }
-        if (good) print_result(name, &reply, waits);
-        else exit_code = reply_fail(&reply);
+        if (good) print_result(name, &response, waits);
+        else exit_code = api_fail(&response);
     }
     g_free(former.end);
     return exit_code;
@@ -187,9 +189,9 @@ static int run(const struct invocation *call)
                             call->command->usage);
     g_autoptr(cJSON) spec = spec_from_options(call->arguments[0], call->rest);
     bool to_its_end = options.attach || options.wait == UNTIL_COMPLETED;
-    if (to_its_end && json_text(spec, "restart") == NULL)
+    if (to_its_end && json_string(spec, "restart") == NULL)
         cJSON_AddStringToObject(spec, "restart", "temporary");
-    bool is_job = json_text(spec, "restart") != NULL && !json_is(spec, "restart", "permanent");
+    bool is_job = json_string(spec, "restart") != NULL && !json_is(spec, "restart", "permanent");
     if (to_its_end && (!is_job || options.no_wait)) {
         return command_fail(EXIT_USAGE, "--attach and --wait=completed wait for the end of a job: "
                                         "leave out --restart permanent and --no-wait");

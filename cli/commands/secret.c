@@ -26,9 +26,10 @@ static const struct column secret_columns[] = {
 static int run_secret(const struct invocation *call)
 {
     g_autofree char *path = api_path("/v1/children/", call->arguments[0], "");
-    reply_autoclear struct reply reply = {0};
-    if (!api_get(call->api, path, &reply)) return reply_fail(&reply);
-    const cJSON *secrets = json_member(json_member(reply.json, "spec"), "secrets"), *secret = NULL;
+    g_auto(api_response) response = {0};
+    if (!api_get(call->api, path, &response)) return api_fail(&response);
+    const cJSON *secrets = json_member(json_member(response.json, "spec"), "secrets"),
+                *secret = NULL;
     g_autofree char *text = cJSON_PrintUnformatted(secrets);
     if (global_options.output == OUTPUT_JSON) puts(text != NULL ? text : "{}");
     else if (global_options.output != OUTPUT_NAME)
@@ -49,7 +50,7 @@ const struct command secret_command = {
 
 /* Writes back the spec of `child` with one secret changed, unless the child has changed since. */
 static bool put_back(struct api *api, const char *path, cJSON *child, const char *variable,
-                     const char *value, struct reply *reply)
+                     const char *value, struct api_response *response)
 {
     cJSON *spec = json_member(child, "spec");
     cJSON_DeleteItemFromObjectCaseSensitive(spec, "secrets");
@@ -60,19 +61,19 @@ static bool put_back(struct api *api, const char *path, cJSON *child, const char
     g_autofree char *condition =
         g_strdup_printf("If-Match: \"%.0f\"", json_number(child, "modify_index"));
     const char *headers[] = {condition, NULL};
-    struct question question = {.method = "PUT", .path = path, .body = body, .headers = headers};
-    return api_ask(api, &question, reply);
+    struct api_request request = {.method = "PUT", .path = path, .body = body, .headers = headers};
+    return api_send(api, &request, response);
 }
 
 /* `value` NULL removes it. */
 static int change(struct api *api, const char *name, const char *variable, const char *value)
 {
     g_autofree char *path = api_path("/v1/children/", name, "");
-    reply_autoclear struct reply before = {0}, after = {0};
+    g_auto(api_response) before = {0}, after = {0};
     for (unsigned tries = 1;; tries++) {
-        if (!api_get(api, path, &before)) return reply_fail(&before);
+        if (!api_get(api, path, &before)) return api_fail(&before);
         if (put_back(api, path, before.json, variable, value, &after)) break;
-        if (after.status != 412 || tries == TRIES) return reply_fail(&after);
+        if (after.status != 412 || tries == TRIES) return api_fail(&after);
     }
     bool same = json_number(before.json, "generation") == json_number(after.json, "generation");
     if (same && value == NULL)

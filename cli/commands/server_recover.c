@@ -89,7 +89,7 @@ static int recover(const struct raft_files *found)
     return EXIT_DONE;
 }
 
-static int look_and_recover(void)
+static int inspect_and_recover(void)
 {
     g_autoptr(GError) error = NULL;
     struct raft_directory_mark mark;
@@ -127,7 +127,7 @@ static int run_server_recover(const struct invocation *call)
     }
     int lock = raft_directory_lock(options.data_dir, &error);
     if (lock < 0) return command_fail(EXIT_FAILED, "stop the server first: %s", error->message);
-    int exit_code = look_and_recover();
+    int exit_code = inspect_and_recover();
     close(lock);
     return exit_code;
 }

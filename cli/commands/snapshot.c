@@ -29,7 +29,7 @@ static void print_as_text(const Brood__SnapshotDescription *description)
 {
     g_autoptr(cJSON) json = json_encode(&description->base);
     printf("saved        %s by server %" G_GUINT64_FORMAT ", brood %s\n",
-           json_text(json, "saved_at"), description->server_id, description->version);
+           json_string(json, "saved_at"), description->server_id, description->version);
     printf("cluster      %s\n", description->cluster_id);
     printf("revision     %" G_GUINT64_FORMAT "\n", description->revision);
     printf("children     %" G_GUINT64_FORMAT "\n", description->children);
@@ -138,14 +138,14 @@ static int save(struct api *api, const char *path)
 {
     g_autoptr(GError) error = NULL;
     struct saving saving = {.file = new_file_open(path, &error)};
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
     if (saving.file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     remove_at_end_signal(saving.file);
-    struct question question = {.method = "GET", .path = "/v1/cluster/snapshot"};
-    if (options.plain_secrets) question.path = "/v1/cluster/snapshot?plain_secrets";
-    api_stream(api, &question, on_bytes, &saving, &reply);
-    if (reply.exit_code != EXIT_DONE) exit_code = reply_fail(&reply);
+    struct api_request request = {.method = "GET", .path = "/v1/cluster/snapshot"};
+    if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
+    api_stream(api, &request, on_bytes, &saving, &response);
+    if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
     else if (saving.error != NULL || !check_and_keep(&saving))
         exit_code = command_fail(EXIT_FAILED, "save '%s': %s", path, saving.error->message);
     new_file_drop(saving.file);

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS 10000 /* the usual timeout of a monitoring check */
-#define CHILDREN_MAX 1000        /* of each state, a page: more say nothing more */
+#define CHILDREN_MAX 1000        /* of each state, a page: more would add nothing */
 #define SHOWN_MAX 12
 
 static struct {
@@ -21,26 +21,26 @@ static const struct cli_option status_options[] = {
     {0},
 };
 
-/* ---------------------------------------------------------------- asking */
+/* ---------------------------------------------------------------- requests */
 
-/* Only the events say since when a child has been starting. */
+/* Only the events show since when a child has been starting. */
 static void add_events(struct api *api, cJSON *child)
 {
     const char *name = name_of(child);
     g_autofree char *path = api_path("/v1/children/", name, "/events");
-    reply_autoclear struct reply reply = {0};
-    if (api_get(api, path, &reply)) {
+    g_auto(api_response) response = {0};
+    if (api_get(api, path, &response)) {
         cJSON_AddItemToObject(child, "events",
-                              cJSON_DetachItemFromObjectCaseSensitive(reply.json, "items"));
+                              cJSON_DetachItemFromObjectCaseSensitive(response.json, "items"));
     }
 }
 
-static bool get_children(struct api *api, cJSON *children, struct reply *reply)
+static bool get_children(struct api *api, cJSON *children, struct api_response *response)
 {
     for (const char *const *filter = status_child_filters; *filter != NULL; filter++) {
         g_autofree char *path = g_strdup_printf("/v1/children?limit=%d&%s", CHILDREN_MAX, *filter);
-        if (!api_get(api, path, reply)) return false;
-        cJSON *items = json_member(reply->json, "items");
+        if (!api_get(api, path, response)) return false;
+        cJSON *items = json_member(response->json, "items");
         while (cJSON_GetArraySize(items) > 0) {
             cJSON *child = cJSON_DetachItemFromArray(items, 0);
             if (json_is(child, "state", "starting")) add_events(api, child);
@@ -50,7 +50,8 @@ static bool get_children(struct api *api, cJSON *children, struct reply *reply)
     return true;
 }
 
-/* Asks the servers that the leader reaches, then judges. For the others the leader has an alarm. */
+/* Queries the servers that the leader reaches, then judges. For the others the leader has an alarm.
+ */
 static cJSON *judge_with_servers(struct api *api, struct status_known known)
 {
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
@@ -62,26 +63,25 @@ static cJSON *judge_with_servers(struct api *api, struct status_known known)
         servers[urls->len].id = server->id;
         g_ptr_array_add(urls, api_url_of(api, server->http));
     }
-    g_autofree struct reply *replies = g_new0(struct reply, urls->len);
-    api_get_each(api, (const char *const *)urls->pdata, urls->len, "/v1/cluster?stale", replies);
+    g_autofree struct api_response *responses = g_new0(struct api_response, urls->len);
+    api_get_each(api, (const char *const *)urls->pdata, urls->len, "/v1/cluster?stale", responses);
     for (guint i = 0; i < urls->len; i++)
-        if (reply_decode_cluster(&replies[i])) servers[i].answer = replies[i].cluster;
-        else servers[i].error = replies[i].error;
+        if (api_decode_cluster(&responses[i])) servers[i].cluster = responses[i].cluster;
+        else servers[i].error = responses[i].error;
     known.servers = servers;
     known.server_count = urls->len;
     known.now_ms = (int64_t)clock_wall_ms();
     cJSON *status = status_judge(&known);
     for (guint i = 0; i < urls->len; i++)
-        reply_clear(&replies[i]);
+        api_response_clear(&responses[i]);
     return status;
 }
 
 static cJSON *get_status(struct api *api, int *exit_code)
 {
-    reply_autoclear struct reply cluster = {0}, supervisors = {0}, nodes = {0}, page = {0},
-                                 paused = {0};
+    g_auto(api_response) cluster = {0}, supervisors = {0}, nodes = {0}, page = {0}, paused = {0};
     g_autoptr(cJSON) children = cJSON_CreateArray();
-    const struct reply *failed = NULL;
+    const struct api_response *failed = NULL;
     if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
     else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
     else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
@@ -115,16 +115,16 @@ static void print_problems(const cJSON *problems)
                    count - SHOWN_MAX);
             return;
         }
-        g_autofree char *detail = text_for_terminal(json_text(problem, "detail"));
-        printf("  %s: %s\n      %s\n", json_text(problem, "subject"), detail,
-               json_text(problem, "advice"));
+        g_autofree char *detail = text_for_terminal(json_string(problem, "detail"));
+        printf("  %s: %s\n      %s\n", json_string(problem, "subject"), detail,
+               json_string(problem, "advice"));
     }
 }
 
 static void print_status(const cJSON *status)
 {
     const cJSON *note = NULL;
-    const char *summary = json_text(status, "summary");
+    const char *summary = json_string(status, "summary");
     if (json_true(status, "ok")) {
         printf("all is well: %s\n", summary);
     } else {

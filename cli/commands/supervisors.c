@@ -11,19 +11,19 @@ static void cell_limit(struct table *table, const cJSON *supervisor)
         return;
     }
     table_add_format(table, "%.0f in %.0f s, %s", max->valuedouble,
-                     json_number(supervisor, "max_seconds"), json_text(supervisor, "on_limit"));
+                     json_number(supervisor, "max_seconds"), json_string(supervisor, "on_limit"));
 }
 
 /* Why it has stopped everything, or what it is about to do. */
 static void cell_reason(struct table *table, const cJSON *supervisor)
 {
     const cJSON *plan = json_member(supervisor, "plan");
-    const char *reason = json_text(supervisor, "reason");
+    const char *reason = json_string(supervisor, "reason");
     if (reason != NULL && reason[0] != '\0') {
         table_add(table, reason);
     } else if (cJSON_IsObject(plan)) {
-        table_add_format(table, "%s %.0f: %s", json_text(plan, "step"),
-                         json_number(plan, "waiting"), json_text(plan, "reason"));
+        table_add_format(table, "%s %.0f: %s", json_string(plan, "step"),
+                         json_number(plan, "waiting"), json_string(plan, "reason"));
     } else {
         table_add(table, NULL);
     }

@@ -1,4 +1,4 @@
-/* tls: makes a cluster's certificate authority and its certificates. No server is asked. */
+/* tls: makes a cluster's certificate authority and its certificates. Needs no server. */
 #include "base/address.h"
 #include "base/error.h"
 #include "cli/command.h"
@@ -119,7 +119,7 @@ static const struct cli_option cert_options[] = {
 static const char *const role_names[] = {
     [TLS_SERVER] = "server", [TLS_AGENT] = "agent", [TLS_CLIENT] = "client"};
 
-static bool take_hosts(GPtrArray *hosts, GError **error)
+static bool read_hosts(GPtrArray *hosts, GError **error)
 {
     static const char *const always[] = {"localhost", "127.0.0.1", "::1", NULL};
     for (char **host = options.hosts; host != NULL && *host != NULL; host++) {
@@ -141,7 +141,7 @@ static bool take_hosts(GPtrArray *hosts, GError **error)
 }
 
 /* `subject` borrows from `hosts`. */
-static bool take_subject(struct tls_subject *subject, GPtrArray *hosts, GError **error)
+static bool read_subject(struct tls_subject *subject, GPtrArray *hosts, GError **error)
 {
     if ((options.server != NULL) + (options.agent != NULL) + (options.client != NULL) != 1)
         return error_set(error, ERROR_INVALID,
@@ -163,7 +163,7 @@ static bool take_subject(struct tls_subject *subject, GPtrArray *hosts, GError *
         return error_set(error, ERROR_INVALID, "--server: the server's --id, such as 1, not '%s'",
                          options.server);
     }
-    if (!take_hosts(hosts, error)) return false;
+    if (!read_hosts(hosts, error)) return false;
     subject->role = TLS_SERVER;
     subject->name = options.server;
     subject->hosts = (const char *const *)hosts->pdata;
@@ -177,7 +177,7 @@ static int run_tls_cert(const struct invocation *call)
     g_autoptr(GPtrArray) hosts = g_ptr_array_new();
     g_auto(tls_pair) authority = {0}, pair = {0};
     struct tls_subject subject = {.role = TLS_NOBODY};
-    if (!take_subject(&subject, hosts, &error))
+    if (!read_subject(&subject, hosts, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
     g_autofree char *stem = g_strconcat(role_names[subject.role], "-", subject.name, NULL);

@@ -33,11 +33,11 @@ static void cell_rights(struct table *table, const cJSON *token)
     {
         g_autofree char *users = words_text(json_member(rule, "users"));
         g_string_append_printf(text, "%s%s %s%s%s", text->len > 0 ? ", " : "",
-                               json_text(rule, "right"), json_text(rule, "scope"),
+                               json_string(rule, "right"), json_string(rule, "scope"),
                                *users != '\0' ? " as " : "", users);
     }
-    if (json_text(token, "revoked_at") != NULL && json_text(token, "created_at") == NULL)
-        g_string_append_printf(text, "revoked at %s", json_text(token, "revoked_at"));
+    if (json_string(token, "revoked_at") != NULL && json_string(token, "created_at") == NULL)
+        g_string_append_printf(text, "revoked at %s", json_string(token, "revoked_at"));
     table_add(table, text->str);
 }
 
@@ -75,12 +75,12 @@ static void warn_if_open(const cJSON *self)
 
 static int run_token_self(const struct invocation *call)
 {
-    reply_autoclear struct reply reply = {0};
-    if (!api_get(call->api, "/v1/tokens/self", &reply)) return reply_fail(&reply);
-    g_autoptr(cJSON) items = cJSON_CreateArrayReference(reply.json);
-    if (global_options.output == OUTPUT_JSON) puts(reply.body);
+    g_auto(api_response) response = {0};
+    if (!api_get(call->api, "/v1/tokens/self", &response)) return api_fail(&response);
+    g_autoptr(cJSON) items = cJSON_CreateArrayReference(response.json);
+    if (global_options.output == OUTPUT_JSON) puts(response.body);
     else show_table(columns_table(token_columns, items));
-    warn_if_open(reply.json);
+    warn_if_open(response.json);
     return EXIT_DONE;
 }
 
@@ -112,30 +112,30 @@ static void print_made(cJSON *token, const char *secret)
         puts(text);
         return;
     }
-    const char *expires = json_text(token, "expires_at");
+    const char *expires = json_string(token, "expires_at");
     if (options.file == NULL) puts(secret);
     fflush(stdout);
-    fprintf(stderr, "brood: created token %s (%s), which expires %s\n", json_text(token, "id"),
-            json_text(token, "name"), expires != NULL ? expires : "never");
+    fprintf(stderr, "brood: created token %s (%s), which expires %s\n", json_string(token, "id"),
+            json_string(token, "name"), expires != NULL ? expires : "never");
 }
 
 static int make(struct api *api, const char *path, Brood__TokenRequest request)
 {
     if (options.ttl_ms >= 0) MESSAGE_SET(&request, ttl_ms, options.ttl_ms);
     g_autofree char *secret = make_secret();
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     if (secret == NULL) return EXIT_FAILED;
-    if (!token_submit(api, path, request, secret, &reply)) {
+    if (!token_submit(api, path, request, secret, &response)) {
         if (options.file != NULL) remove(options.file);
-        return reply_fail(&reply);
+        return api_fail(&response);
     }
-    if (reply.json == NULL) return command_fail(EXIT_FAILED, "the server's answer is not JSON");
-    print_made(reply.json, secret);
+    if (response.json == NULL) return command_fail(EXIT_FAILED, "the server's answer is not JSON");
+    print_made(response.json, secret);
     if (ferror(stdout) || fflush(stdout) != 0)
         return command_fail(EXIT_FAILED, "the secret could not be written");
     int ignored = EXIT_DONE;
     api_autoclose struct api *own = api_open_as(secret, &ignored);
-    if (own != NULL && api_get(own, "/v1/tokens/self", &reply)) warn_if_open(reply.json);
+    if (own != NULL && api_get(own, "/v1/tokens/self", &response)) warn_if_open(response.json);
     return EXIT_DONE;
 }
 
@@ -330,7 +330,7 @@ static const char *find_id(const cJSON *items, const char *word, unsigned *count
             return word;
         }
         if (!json_is(token, "name", word) || json_is(token, "kind", "node")) continue;
-        id = json_text(token, "id");
+        id = json_string(token, "id");
         *count += 1;
     }
     return id;
@@ -338,9 +338,9 @@ static const char *find_id(const cJSON *items, const char *word, unsigned *count
 
 static int run_token_revoke(const struct invocation *call)
 {
-    reply_autoclear struct reply list = {0};
-    reply_autoclear struct reply reply = {0};
-    if (!pages_get_under(call->api, "/v1/tokens", "items", &list)) return reply_fail(&list);
+    g_auto(api_response) list = {0};
+    g_auto(api_response) response = {0};
+    if (!pages_get_under(call->api, "/v1/tokens", "items", &list)) return api_fail(&list);
     unsigned count = 0;
     const char *id = find_id(pages_items(&list), call->arguments[0], &count);
     if (id == NULL)
@@ -349,10 +349,11 @@ static int run_token_revoke(const struct invocation *call)
         return command_fail(EXIT_CONFLICT, "%u tokens are named '%s': give the id", count,
                             call->arguments[0]);
     g_autofree char *path = api_path("/v1/tokens/", id, "");
-    /* 404: a try whose answer was lost has revoked it. */
-    bool gone = api_ask(call->api, &(struct question){.method = "DELETE", .path = path}, &reply) ||
-                reply.status == 404;
-    return gone ? print_revoked(id) : reply_fail(&reply);
+    /* 404: a try whose response was lost has revoked it. */
+    bool gone =
+        api_send(call->api, &(struct api_request){.method = "DELETE", .path = path}, &response) ||
+        response.status == 404;
+    return gone ? print_revoked(id) : api_fail(&response);
 }
 
 const struct command token_revoke_command = {
@@ -373,12 +374,12 @@ static const struct cli_option node_revoke_options[] = {
 
 static int run_nodes_revoke(const struct invocation *call)
 {
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     g_autofree char *path =
         api_path("/v1/nodes/", call->arguments[0], options.force ? "/revoke?force" : "/revoke");
-    return api_ask(call->api, &(struct question){.method = "POST", .path = path}, &reply)
+    return api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response)
                ? print_revoked(call->arguments[0])
-               : reply_fail(&reply);
+               : api_fail(&response);
 }
 
 const struct command nodes_revoke_command = {

@@ -37,8 +37,8 @@ static cJSON *loose_children(cJSON *manifests)
     return cJSON_AddArrayToObject(manifest, "children");
 }
 
-/* What GET answers, and so `brood show -o json`, has the spec inside, and a list its items. Takes
- * `document` over. */
+/* The response to a GET, and so `brood show -o json`, has the spec inside, and a list its items.
+ * Takes ownership of `document`. */
 static cJSON *unwrap(cJSON *document)
 {
     static const char *const wrappings[] = {"spec", "items"};
@@ -200,7 +200,7 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
 
 static const char *supervisor_of(const cJSON *object)
 {
-    const char *name = json_text(object, "supervisor");
+    const char *name = json_string(object, "supervisor");
     return name != NULL ? name : "default";
 }
 
@@ -247,7 +247,7 @@ static void move_child(cJSON *from, cJSON *child, cJSON *to)
 }
 
 /* Settings that both have must be the same. */
-static bool take_settings(cJSON *to, cJSON *from, GError **error)
+static bool move_settings(cJSON *to, cJSON *from, GError **error)
 {
     for (cJSON *item = from->child, *next = NULL; item != NULL; item = next) {
         next = item->next;
@@ -272,7 +272,7 @@ bool manifests_join(cJSON *manifests, GHashTable *files, GError **error)
         cJSON *first = find_manifest(manifests, supervisor_of(manifest), manifest);
         if (manifest == loose || first == NULL || children_of(manifest) == NULL) continue;
         if (!may_join(first, manifest)) continue;
-        if (!take_settings(first, manifest, error)) return false;
+        if (!move_settings(first, manifest, error)) return false;
         for (cJSON *child = children_of(manifest)->child; child != NULL;
              child = children_of(manifest)->child) {
             if (!g_hash_table_contains(files, child))
@@ -326,7 +326,7 @@ static char *files_text(const cJSON *manifest, GHashTable *files)
 static char *child_text(const cJSON *manifest, GHashTable *files, const cJSON *child)
 {
     const char *file = file_of(files, manifest, child);
-    const char *name = json_text(child, "name");
+    const char *name = json_string(child, "name");
     if (name != NULL) return g_strdup_printf("%s: child '%s'", file, name);
     unsigned place = 1;
     const cJSON *other = NULL;

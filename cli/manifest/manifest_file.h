@@ -6,9 +6,9 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* Adds a document to the array `manifests`, and takes it over. A manifest is added as it is; loose
- * children are gathered in one manifest without settings. Lists of either, and children as the API
- * shows them, are accepted too. */
+/* Adds a document to the array `manifests`, and takes ownership of it. A manifest is added as it
+ * is; loose children are gathered in one manifest without settings. Lists of either, and children
+ * as the API shows them, are accepted too. */
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 
 /* Reads a file ("-" is standard input), or a folder's .json, .yaml and .yml files in name order.

@@ -63,18 +63,19 @@ void manifest_set_clear(struct manifest_set *set)
 
 /* ---------------------------------------------------------------- errors */
 
-/* Says what is wrong, and in which file, unless it is not the manifest's fault. */
-static int refuse(const struct manifest_set *set, const cJSON *manifest, const struct reply *reply)
+/* Prints the error, with its file if the manifest caused it. */
+static int refuse(const struct manifest_set *set, const cJSON *manifest,
+                  const struct api_response *response)
 {
-    bool blamed = reply->status == 400 || reply->status == 404 || reply->status == 409 ||
-                  reply->status == 413;
-    if (!blamed) return reply_fail(reply);
-    const char *field = json_text(reply->json, "field");
+    bool blamed = response->status == 400 || response->status == 404 || response->status == 409 ||
+                  response->status == 413;
+    if (!blamed) return api_fail(response);
+    const char *field = json_string(response->json, "field");
     g_autofree char *place = manifest_place(manifest, set->files, &field);
-    g_autofree char *sentence = problem_sentence(reply, field);
-    cJSON_AddStringToObject(reply->json, "place", place);
-    command_note_problem(reply->json);
-    return command_fail(reply->exit_code, "%s: %s", place, sentence);
+    g_autofree char *message = api_problem_message(response, field);
+    cJSON_AddStringToObject(response->json, "place", place);
+    command_note_problem(response->json);
+    return command_fail(response->exit_code, "%s: %s", place, message);
 }
 
 /* In the same words as if a server had found it. */
@@ -82,12 +83,12 @@ static int refuse_here(const struct manifest_set *set, const cJSON *manifest,
                        const struct fault *fault)
 {
     const char *code = fault_code_name(fault->code);
-    reply_autoclear struct reply reply = {
+    g_auto(api_response) response = {
         .status = 400, .exit_code = exit_code_of_problem(code, 400), .json = cJSON_CreateObject()};
-    cJSON_AddStringToObject(reply.json, "detail", fault->detail);
-    cJSON_AddStringToObject(reply.json, "code", code);
-    cJSON_AddStringToObject(reply.json, "field", fault->field);
-    return refuse(set, manifest, &reply);
+    cJSON_AddStringToObject(response.json, "detail", fault->detail);
+    cJSON_AddStringToObject(response.json, "code", code);
+    cJSON_AddStringToObject(response.json, "field", fault->field);
+    return refuse(set, manifest, &response);
 }
 
 /* ---------------------------------------------------------------- reading */
@@ -200,7 +201,7 @@ static void keep_supervisors(cJSON *manifests, GHashTable *supervisors)
     cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, manifests)
     {
-        const char *owner = json_text(manifest, "owner");
+        const char *owner = json_string(manifest, "owner");
         if (owner == NULL) continue;
         cJSON *kept = json_member(manifest, "keep_supervisors");
         if (kept == NULL) kept = cJSON_AddArrayToObject(manifest, "keep_supervisors");
@@ -237,38 +238,38 @@ int manifest_set_read(struct manifest_set *set, bool offline)
 
 /* ---------------------------------------------------------------- posting */
 
-static void move_list(cJSON *report, cJSON *answer, const char *key)
+static void move_list(cJSON *report, cJSON *result, const char *key)
 {
-    g_autoptr(cJSON) list = cJSON_DetachItemFromObjectCaseSensitive(answer, key);
+    g_autoptr(cJSON) list = cJSON_DetachItemFromObjectCaseSensitive(result, key);
     for (cJSON *item; (item = cJSON_DetachItemFromArray(list, 0)) != NULL;)
         cJSON_AddItemToArray(json_member(report, key), item);
 }
 
-/* Takes `answer` over. */
-static void add_answer(cJSON *report, cJSON *answer, const cJSON *manifest, GHashTable *files)
+/* Takes ownership of `result`. */
+static void add_result(cJSON *report, cJSON *result, const cJSON *manifest, GHashTable *files)
 {
-    const char *field = NULL, *supervisor = json_text(manifest, "supervisor");
+    const char *field = NULL, *supervisor = json_string(manifest, "supervisor");
     g_autofree char *file = manifest_place(manifest, files, &field);
     g_autoptr(cJSON) origin = cJSON_CreateObject(), sum = cJSON_CreateObject();
     add_text(origin, "supervisor", supervisor);
     add_text(origin, "file", file);
     cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(answer, "plan"))
+    cJSON_ArrayForEach(step, json_member(result, "plan"))
     {
         if (!json_is(step, "action", "delete")) overlay(step, origin);
     }
-    overlay(answer, origin);
-    move_list(report, answer, "plan");
-    move_list(report, answer, "left_over");
-    const char *before = json_text(report, "plan_id");
+    overlay(result, origin);
+    move_list(report, result, "plan");
+    move_list(report, result, "left_over");
+    const char *before = json_string(report, "plan_id");
     g_autofree char *ids =
-        g_strconcat(before, *before == '\0' ? "" : ",", json_text(answer, "plan_id"), NULL);
+        g_strconcat(before, *before == '\0' ? "" : ",", json_string(result, "plan_id"), NULL);
     add_text(sum, "plan_id", ids);
-    if (json_true(answer, "changed")) cJSON_AddTrueToObject(sum, "changed");
-    if (json_text(report, "deployment") == NULL)
-        add_text(sum, "deployment", json_text(answer, "deployment"));
+    if (json_true(result, "changed")) cJSON_AddTrueToObject(sum, "changed");
+    if (json_string(report, "deployment") == NULL)
+        add_text(sum, "deployment", json_string(result, "deployment"));
     overlay(report, sum);
-    cJSON_AddItemToArray(json_member(report, "manifests"), answer);
+    cJSON_AddItemToArray(json_member(report, "manifests"), result);
 }
 
 static char *apply_path(bool dry_run, const char *plan_id)
@@ -290,7 +291,7 @@ static int check_no_overlap(const cJSON *report)
     const cJSON *step = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        const char *name = json_text_or_empty(step, "name");
+        const char *name = json_string_or_empty(step, "name");
         if (g_hash_table_add(names, (char *)name)) continue;
         return command_fail(EXIT_CONFLICT,
                             "'%s' goes to another supervisor: apply once without pruning", name);
@@ -312,11 +313,11 @@ int manifest_set_post(const struct manifest_set *set, struct api *api, enum mani
     {
         g_autofree char *path = apply_path(how != POST_APPLY, ids == NULL ? NULL : ids[position++]);
         g_autofree char *body = cJSON_PrintUnformatted(manifest);
-        struct question question = {
-            .method = "POST", .path = path, .body = body, .awaits_room = how != POST_PLAN};
-        reply_autoclear struct reply reply = {0};
-        if (!api_ask(api, &question, &reply)) return refuse(set, manifest, &reply);
-        add_answer(*report, g_steal_pointer(&reply.json), manifest, set->files);
+        struct api_request request = {
+            .method = "POST", .path = path, .body = body, .retries_conflict = how != POST_PLAN};
+        g_auto(api_response) response = {0};
+        if (!api_send(api, &request, &response)) return refuse(set, manifest, &response);
+        add_result(*report, g_steal_pointer(&response.json), manifest, set->files);
     }
     return how == POST_APPLY ? EXIT_DONE : check_no_overlap(*report);
 }

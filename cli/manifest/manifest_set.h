@@ -1,5 +1,5 @@
 /* manifest_set.h — the manifests of one `brood apply` or `brood diff`: their common options, and
- * the way from files to the servers' answers. Errors are explained on stderr, with their file. */
+ * the way from files to the servers' responses. Errors are explained on stderr, with their file. */
 #ifndef BROOD_CLI_MANIFEST_MANIFEST_SET_H
 #define BROOD_CLI_MANIFEST_MANIFEST_SET_H
 
@@ -29,7 +29,7 @@ enum manifest_post {
 };
 /* Posts the manifests in turn, up to the first that is refused. Returns the exit code.
  * `plan_ids`  NULL, or the "plan_id" of an earlier report: refused if that plan no longer holds
- * `*report`   for cJSON_Delete, the answers so far as one: "changed", "plan_id", "plan" and
+ * `*report`   for cJSON_Delete, the responses so far as one: "changed", "plan_id", "plan" and
  *             "left_over" of all, "deployment" of the first, and the rest of each in "manifests" */
 int manifest_set_post(const struct manifest_set *set, struct api *api, enum manifest_post how,
                       const char *plan_ids, cJSON **report);

@@ -88,7 +88,7 @@ static bool set_one(cJSON *vars, const char *assignment, struct fault *fault)
                          hint);
     }
     /* --var release=$UNSET must not pass for a value. */
-    if (equals[1] == '\0' && json_text(vars, name) == NULL) return true;
+    if (equals[1] == '\0' && json_string(vars, name) == NULL) return true;
     return cJSON_ReplaceItemInObjectCaseSensitive(vars, name, cJSON_CreateString(equals + 1));
 }
 
@@ -177,7 +177,7 @@ static bool fill_string(struct filling *filling, cJSON *string, const cJSON *spe
             g_string_append(filled, "${");
             continue;
         }
-        const char *value = json_text(filling->vars, name);
+        const char *value = json_string(filling->vars, name);
         if (value == NULL) return refuse_unfilled(filling, name, at);
         filling->added_bytes += strlen(value);
         if (filling->added_bytes > LIMIT_MANIFEST_BYTES)

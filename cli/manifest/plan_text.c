@@ -35,7 +35,7 @@ static void add_value(GString *text, enum plan_style style, char mark, const cJS
 {
     const cJSON *value = json_member(change, mark == '-' ? "from" : "to");
     if (value == NULL || cJSON_IsNull(value)) return;
-    const char *field = json_text_or_empty(change, "field");
+    const char *field = json_string_or_empty(change, "field");
     g_autofree char *json = cJSON_PrintUnformatted(value);
     g_autofree char *line = g_strdup_printf("    %s: %s", field + (*field == '/'), json);
     add_line(text, style, mark, line);
@@ -64,12 +64,12 @@ static bool is_alike(const cJSON *step, const cJSON *other)
 /* Adds `step` and the steps like it that follow; returns the one after them. */
 static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON *step)
 {
-    g_autoptr(GString) head = g_string_new(json_text(step, "name"));
+    g_autoptr(GString) head = g_string_new(json_string(step, "name"));
     const cJSON *next = step->next;
     for (; is_alike(step, next); next = next->next)
-        g_string_append_printf(head, ", %s", json_text_or_empty(next, "name"));
+        g_string_append_printf(head, ", %s", json_string_or_empty(next, "name"));
     if (json_is(step, "action", "none")) return next;
-    g_string_append_printf(head, ": %s%s%s%s", json_text_or_empty(step, "action"),
+    g_string_append_printf(head, ": %s%s%s%s", json_string_or_empty(step, "action"),
                            json_true(step, "restarts") ? ", restart" : "",
                            json_true(step, "reloads") ? ", reload" : "",
                            json_true(step, "moves") ? ", move" : "");
@@ -84,10 +84,10 @@ static void add_supervisors(GString *text, enum plan_style style, const cJSON *m
     const cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, manifests)
     {
-        const char *action = json_text_or_empty(manifest, "supervisor_action");
+        const char *action = json_string_or_empty(manifest, "supervisor_action");
         if (strcmp(action, "none") == 0) continue;
-        g_autofree char *line = g_strdup_printf("supervisor %s: %s",
-                                                json_text_or_empty(manifest, "supervisor"), action);
+        g_autofree char *line = g_strdup_printf(
+            "supervisor %s: %s", json_string_or_empty(manifest, "supervisor"), action);
         add_line(text, style, strcmp(action, "create") == 0 ? '+' : '!', line);
         add_diff(text, style, json_member(manifest, "supervisor_diff"));
     }

@@ -67,7 +67,7 @@ void cell_age(struct table *table, const cJSON *value)
 void cell_author(struct table *table, const cJSON *deployment)
 {
     /* `by` is only what the client claims, so the token is shown beside it. */
-    const char *by = json_text(deployment, "by"), *caller = json_text(deployment, "caller");
+    const char *by = json_string(deployment, "by"), *caller = json_string(deployment, "caller");
     if (by != NULL && caller != NULL) table_add_format(table, "%s (%s)", by, caller);
     else table_add(table, by != NULL ? by : caller);
 }

@@ -34,8 +34,8 @@ static const struct unit sizes[] = {
     {"GB", 1e9},
 };
 
-/* Takes a plain decimal number off the front: no sign, exponent, "inf" or hexadecimal. */
-static bool take_number(const char **text, double *value)
+/* Consumes a plain decimal number: no sign, exponent, "inf" or hexadecimal. */
+static bool parse_number(const char **text, double *value)
 {
     size_t length = strspn(*text, "0123456789.");
     if (length == 0 || length > 20) return false;
@@ -46,7 +46,7 @@ static bool take_number(const char **text, double *value)
     return *end == '\0' && g_ascii_isdigit(digits[0]);
 }
 
-static bool take_unit(const char **text, const struct unit *units, size_t count, double *factor)
+static bool parse_unit(const char **text, const struct unit *units, size_t count, double *factor)
 {
     size_t length = strcspn(*text, "0123456789.");
     for (size_t i = 0; i < count; i++) {
@@ -64,9 +64,9 @@ bool human_parse_duration(const char *text, int64_t *ms)
     double sum = 0, above = INFINITY;
     do {
         double value = 0, factor = SECOND_MS;
-        if (!take_number(&text, &value)) return false;
+        if (!parse_number(&text, &value)) return false;
         bool alone = *text == '\0' && isinf(above);
-        if (!alone && !take_unit(&text, durations, G_N_ELEMENTS(durations), &factor)) return false;
+        if (!alone && !parse_unit(&text, durations, G_N_ELEMENTS(durations), &factor)) return false;
         if (factor >= above) return false; /* "1m1h", "5s5s" */
         above = factor;
         sum += value * factor;
@@ -79,8 +79,8 @@ bool human_parse_duration(const char *text, int64_t *ms)
 bool human_parse_size(const char *text, uint64_t *bytes)
 {
     double value = 0, factor = 1;
-    if (!take_number(&text, &value)) return false;
-    if (*text != '\0' && !take_unit(&text, sizes, G_N_ELEMENTS(sizes), &factor)) return false;
+    if (!parse_number(&text, &value)) return false;
+    if (*text != '\0' && !parse_unit(&text, sizes, G_N_ELEMENTS(sizes), &factor)) return false;
     if (*text != '\0' || !(value * factor <= SIZE_MAX_BYTES)) return false;
     *bytes = (uint64_t)llround(value * factor);
     return true;

@@ -35,16 +35,16 @@ unsigned state_colour(const char *state)
 const char *name_of(const cJSON *object)
 {
     const cJSON *spec = json_member(object, "spec");
-    const char *name = json_text(spec != NULL ? spec : object, "name");
-    if (name == NULL) name = json_text(object, "sha256");
-    return name != NULL ? name : json_text(object, "id");
+    const char *name = json_string(spec != NULL ? spec : object, "name");
+    if (name == NULL) name = json_string(object, "sha256");
+    return name != NULL ? name : json_string(object, "id");
 }
 
 static int compare_items(const void *a, const void *b)
 {
     const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
-    unsigned left_rank = state_rank(json_text(left, "state"));
-    unsigned right_rank = state_rank(json_text(right, "state"));
+    unsigned left_rank = state_rank(json_string(left, "state"));
+    unsigned right_rank = state_rank(json_string(right, "state"));
     if (left_rank != right_rank) return left_rank < right_rank ? -1 : 1;
     return g_strcmp0(name_of(left), name_of(right));
 }
@@ -75,11 +75,11 @@ void show_json(const cJSON *json)
 int show_list(struct api *api, const struct listing *listing)
 {
     const char *key = listing->key != NULL ? listing->key : "items";
-    reply_autoclear struct reply reply = {0};
-    if (!pages_get_under(api, listing->path, key, &reply)) return reply_fail(&reply);
-    cJSON *items = json_member(reply.json, key), *item = NULL;
+    g_auto(api_response) response = {0};
+    if (!pages_get_under(api, listing->path, key, &response)) return api_fail(&response);
+    cJSON *items = json_member(response.json, key), *item = NULL;
     if (global_options.output == OUTPUT_JSON) {
-        puts(reply.body);
+        puts(response.body);
     } else if (global_options.output == OUTPUT_NAME) {
         cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item));
     } else {
@@ -136,15 +136,15 @@ char *running_text(const cJSON *child, int64_t now_ms)
 {
     /* A child keeps the time of its last start, whatever has become of it since. */
     bool runs = json_is(child, "state", "running");
-    return age_text(runs ? json_text(child, "started_at") : NULL, now_ms);
+    return age_text(runs ? json_string(child, "started_at") : NULL, now_ms);
 }
 
 /* ---------------------------------------------------------------- a child */
 
-static char *state_sentence(const cJSON *child)
+static char *state_summary(const cJSON *child)
 {
-    GString *text = g_string_new(json_text_or(child, "state", "unknown"));
-    const char *node = json_text(child, "node"), *reason = json_text_or(child, "reason", NULL);
+    GString *text = g_string_new(json_string_or(child, "state", "unknown"));
+    const char *node = json_string(child, "node"), *reason = json_string_or(child, "reason", NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
     if (json_number(child, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(child, "pid"));
@@ -155,8 +155,8 @@ static char *state_sentence(const cJSON *child)
 
 void show_state_line(const char *name, const cJSON *child)
 {
-    g_autofree char *sentence = state_sentence(child);
-    printf("%s: %s\n", name, sentence);
+    g_autofree char *message = state_summary(child);
+    printf("%s: %s\n", name, message);
 }
 
 static void field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -186,8 +186,8 @@ static void words_field(const char *label, const cJSON *array)
 static void show_last_exit(const cJSON *last)
 {
     if (!cJSON_IsObject(last)) return;
-    g_autofree char *age = age_text(json_text(last, "at"), (int64_t)clock_wall_ms());
-    const char *signal = json_text(last, "signal");
+    g_autofree char *age = age_text(json_string(last, "at"), (int64_t)clock_wall_ms());
+    const char *signal = json_string(last, "signal");
     g_autofree char *how = signal != NULL
                                ? g_strdup_printf("killed by %s", signal)
                                : g_strdup_printf("exit code %.0f", json_number(last, "code"));
@@ -200,12 +200,12 @@ static void show_last_exit(const cJSON *last)
 static void check_field(const char *label, const cJSON *check)
 {
     if (!cJSON_IsObject(check)) return;
-    const char *type = json_text_or(check, "type", "");
-    const char *port = json_text_or(check, "port", NULL);
+    const char *type = json_string_or(check, "type", "");
+    const char *port = json_string_or(check, "port", NULL);
     bool http = strcmp(type, "http") == 0;
     g_autofree char *command = words_text(json_member(check, "command"));
     field(label, "%s%s%s%s%s%s%s", type, port != NULL ? ", port " : "", port != NULL ? port : "",
-          http ? ", path " : "", http ? json_text_or(check, "path", "/") : "",
+          http ? ", path " : "", http ? json_string_or(check, "path", "/") : "",
           *command != '\0' ? ", " : "", command);
 }
 
@@ -223,7 +223,7 @@ static void show_hooks(const cJSON *hooks, const cJSON *reload)
     hooks_field("before start", json_member(hooks, "before_start"));
     hooks_field("after start", json_member(hooks, "after_start"));
     hooks_field("reloads by", json_member(reload, "commands"));
-    field("reloads by", "%s", json_text_or(reload, "signal", ""));
+    field("reloads by", "%s", json_string_or(reload, "signal", ""));
     hooks_field("stops by", json_member(hooks, "stop"));
     hooks_field("after stop", json_member(hooks, "after_stop"));
 }
@@ -237,38 +237,38 @@ static void show_spec(const cJSON *spec)
     const cJSON *secret = NULL;
     cJSON_ArrayForEach(secret, json_member(spec, "secrets"))
     {
-        field("secret", "%s, set at %s", secret->string, json_text_or(secret, "set_at", "?"));
+        field("secret", "%s, set at %s", secret->string, json_string_or(secret, "set_at", "?"));
     }
-    field("cwd", "%s", json_text_or(spec, "cwd", ""));
-    field("user", "%s", json_text_or(spec, "user", ""));
-    field("description", "%s", json_text_or(spec, "description", ""));
-    field("supervisor", "%s", json_text_or(spec, "supervisor", ""));
-    field("owner", "%s", json_text_or(spec, "owner", ""));
+    field("cwd", "%s", json_string_or(spec, "cwd", ""));
+    field("user", "%s", json_string_or(spec, "user", ""));
+    field("description", "%s", json_string_or(spec, "description", ""));
+    field("supervisor", "%s", json_string_or(spec, "supervisor", ""));
+    field("owner", "%s", json_string_or(spec, "owner", ""));
     words_field("groups", json_member(spec, "groups"));
     pairs_field("meta", json_member(spec, "meta"));
     pairs_field("limited to", json_member(spec, "limits"));
     words_field("require", json_member(json_member(spec, "placement"), "require"));
-    field("restart", "%s", json_text_or(spec, "restart", ""));
+    field("restart", "%s", json_string_or(spec, "restart", ""));
     check_field("readiness", json_member(spec, "ready"));
     check_field("health", json_member(spec, "health"));
-    field("partition", "%s", json_text_or(spec, "partition", ""));
+    field("partition", "%s", json_string_or(spec, "partition", ""));
     if (json_true(spec, "channel")) field("channel", "yes");
 }
 
 void show_child(const cJSON *child)
 {
     const cJSON *spec = json_member(child, "spec");
-    g_autofree char *sentence = state_sentence(child);
-    g_autofree char *age = age_text(json_text(child, "started_at"), (int64_t)clock_wall_ms());
-    field("name", "%s", json_text_or(spec, "name", ""));
-    field("state", "%s", sentence);
-    field("says", "%s", json_text_or(child, "status_text", ""));
+    g_autofree char *message = state_summary(child);
+    g_autofree char *age = age_text(json_string(child, "started_at"), (int64_t)clock_wall_ms());
+    field("name", "%s", json_string_or(spec, "name", ""));
+    field("state", "%s", message);
+    field("says", "%s", json_string_or(child, "status_text", ""));
     const cJSON *reload = json_member(child, "reload");
     field("last reload", "%s",
-          json_text_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
-    field("desired", "%s", json_text_or(child, "desired", ""));
+          json_string_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
+    field("desired", "%s", json_string_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
-    field("address", "%s", json_text_or(child, "address", ""));
+    field("address", "%s", json_string_or(child, "address", ""));
     pairs_field("ports", json_member(child, "ports"));
     field("generation", "%.0f", json_number(child, "generation"));
     if (json_number(child, "epoch") > 0) {
@@ -277,27 +277,27 @@ void show_child(const cJSON *child)
     }
     field("restarts", "%.0f", json_number(child, "restarts"));
     show_last_exit(json_member(child, "last_exit"));
-    field("failure", "%s", json_text_or(child, "failure", ""));
+    field("failure", "%s", json_string_or(child, "failure", ""));
     words_field("tried nodes", json_member(child, "tried_nodes"));
-    field("restart at", "%s", json_text_or(child, "restart_at", ""));
-    field("containment", "%s", json_text_or(child, "containment", ""));
+    field("restart at", "%s", json_string_or(child, "restart_at", ""));
+    field("containment", "%s", json_string_or(child, "containment", ""));
     words_field("limits", json_member(child, "limits_in_force"));
     show_spec(spec);
 }
 
 void show_place(const cJSON *place)
 {
-    field("name", "%s", json_text_or(place, "name", ""));
+    field("name", "%s", json_string_or(place, "name", ""));
     bool external = json_true(place, "external");
-    if (!external) field("node", "%s", json_text_or(place, "node", "-"));
-    field("address", "%s", json_text_or(place, "address", "-"));
+    if (!external) field("node", "%s", json_string_or(place, "node", "-"));
+    field("address", "%s", json_string_or(place, "address", "-"));
     pairs_field("ports", json_member(place, "ports"));
     if (external) {
         pairs_field("meta", json_member(place, "meta"));
         field("registered", "gone when not refreshed for %.0f ms", json_number(place, "ttl_ms"));
         return;
     }
-    field("state", "%s", json_text_or(place, "state", ""));
+    field("state", "%s", json_string_or(place, "state", ""));
     if (json_number(place, "pid") > 0) field("pid", "%.0f", json_number(place, "pid"));
     if (json_number(place, "epoch") > 0) {
         field("epoch", "%.0f", json_number(place, "epoch"));
@@ -318,28 +318,28 @@ static char *clock_part(const char *time)
 
 char *event_line(const cJSON *event)
 {
-    g_autofree char *clock = clock_part(json_text(event, "at"));
+    g_autofree char *clock = clock_part(json_string(event, "at"));
     GString *text = g_string_new(NULL);
     g_string_append_printf(text, "%s %8.0f  %-10s %-20s %s", clock, json_number(event, "index"),
-                           json_text_or(event, "topic", "-"), json_text_or(event, "name", "-"),
-                           json_text_or(event, "type", "-"));
-    const char *state = json_text_or(event, "state", NULL),
-               *before = json_text_or(event, "previous_state", NULL);
+                           json_string_or(event, "topic", "-"), json_string_or(event, "name", "-"),
+                           json_string_or(event, "type", "-"));
+    const char *state = json_string_or(event, "state", NULL),
+               *before = json_string_or(event, "previous_state", NULL);
     if (state != NULL && before != NULL && strcmp(state, before) != 0)
         g_string_append_printf(text, "  %s -> %s", before, state);
     else if (state != NULL) g_string_append_printf(text, "  %s", state);
-    const char *node = json_text_or(event, "node", NULL),
-               *reason = json_text_or(event, "reason", NULL);
+    const char *node = json_string_or(event, "node", NULL),
+               *reason = json_string_or(event, "reason", NULL);
     if (node != NULL) g_string_append_printf(text, " on %s", node);
     if (json_number(event, "pid") > 0)
         g_string_append_printf(text, ", pid %.0f", json_number(event, "pid"));
     if (reason != NULL) g_string_append_printf(text, ": %s", reason);
     /* What a node reports of itself or its children names the node already. */
-    const char *by = json_text_or(event, "by", NULL);
+    const char *by = json_string_or(event, "by", NULL);
     if (by != NULL && !g_str_has_prefix(by, "node:"))
         g_string_append_printf(text, "  [%s from %s, request %s]", by,
-                               json_text_or(event, "from", "-"),
-                               json_text_or(event, "request_id", "-"));
+                               json_string_or(event, "from", "-"),
+                               json_string_or(event, "request_id", "-"));
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
 }

@@ -36,14 +36,14 @@ bool job_epoch_is_over(const cJSON *child, uint64_t epoch)
 
 const char *job_last_end(const cJSON *child)
 {
-    return json_text(json_member(child, "last_exit"), "at");
+    return json_string(json_member(child, "last_exit"), "at");
 }
 
 int job_exit_code(const cJSON *child, const char *before)
 {
     const cJSON *last = json_member(child, "last_exit");
     if (job_last_end(child) == NULL || g_strcmp0(job_last_end(child), before) == 0) return -1;
-    int signal = signal_from_name(json_text(last, "signal"));
+    int signal = signal_from_name(json_string(last, "signal"));
     if (signal != 0) return 128 + signal;
     int code = (int)json_number(last, "code");
     if (code != 0) return code;
@@ -55,12 +55,12 @@ int job_exit_code(const cJSON *child, const char *before)
 /* ---------------------------------------------------------------- its output */
 
 /* An index at which the epoch is over: from then on, "no output" is final. 0: it is not over, or no
- * server answers. */
+ * server responds. */
 static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 {
-    reply_autoclear struct reply reply = {0};
-    bool answered = api_get(api, path, &reply) || reply.status == 404;
-    uint64_t index = answered && job_epoch_is_over(reply.json, epoch) ? reply.index : 0;
+    g_auto(api_response) response = {0};
+    bool responded = api_get(api, path, &response) || response.status == 404;
+    uint64_t index = responded && job_epoch_is_over(response.json, epoch) ? response.index : 0;
     return index;
 }
 
@@ -71,22 +71,22 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
     g_autofree char *logs =
         g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, TAIL_ALL, epoch);
     struct log_follower follower = {.out = stdout};
-    int64_t heard_ms = monotonic_ms(), now_ms = heard_ms;
+    int64_t contact_ms = monotonic_ms(), now_ms = contact_ms;
     uint64_t end_index = 0;
-    while (now_ms < deadline_ms && now_ms - heard_ms < RESUME_LIMIT_MS) {
+    while (now_ms < deadline_ms && now_ms - contact_ms < RESUME_LIMIT_MS) {
         g_autofree char *query = log_follower_path(&follower, logs);
-        struct question question = {.method = "GET", .path = query};
-        reply_autoclear struct reply reply = {0};
-        if (deadline_ms != INT64_MAX) question.wait_ms = (uint64_t)(deadline_ms - now_ms);
-        api_stream(api, &question, log_follower_take, &follower, &reply);
-        bool none = reply.status == 404 || reply.status == 409 ||
-                    (reply.exit_code == EXIT_DONE && !log_follower_has_begun(&follower));
-        bool heard = reply.begun;
-        bool again = reply.exit_code == EXIT_NO_SERVER ||
-                     (none && (end_index == 0 || reply.index < end_index));
+        struct api_request request = {.method = "GET", .path = query};
+        g_auto(api_response) response = {0};
+        if (deadline_ms != INT64_MAX) request.wait_ms = (uint64_t)(deadline_ms - now_ms);
+        api_stream(api, &request, log_follower_feed, &follower, &response);
+        bool none = response.status == 404 || response.status == 409 ||
+                    (response.exit_code == EXIT_DONE && !log_follower_has_begun(&follower));
+        bool contact = response.begun;
+        bool again = response.exit_code == EXIT_NO_SERVER ||
+                     (none && (end_index == 0 || response.index < end_index));
         if (none && end_index == 0) end_index = index_of_end(api, path, epoch);
         now_ms = monotonic_ms();
-        if (heard || (none && end_index == 0)) heard_ms = now_ms;
+        if (contact || (none && end_index == 0)) contact_ms = now_ms;
         if (!again) return;
         log_follower_begin_again(&follower);
         g_usleep(RESUME_PAUSE_MS * 1000);
@@ -104,61 +104,61 @@ static int conclude(const struct job *job, const cJSON *child)
     return command_fail((enum exit_code)code, "%s", state);
 }
 
-struct look {
+struct job_watch {
     const struct job *job;
     uint64_t epoch; /* whose output has been shown, or that was there before */
     int64_t deadline_ms, place_deadline_ms;
 };
 
-/* Has another process of it been begun since the last look, on whichever node? */
-static bool has_begun(struct look *look, const cJSON *child)
+/* Has another process of it been begun since the last poll, on whichever node? */
+static bool has_begun(struct job_watch *watch, const cJSON *child)
 {
     uint64_t epoch = (uint64_t)json_number(child, "epoch");
-    if (epoch <= look->epoch || json_is(child, "state", "pending")) return false;
-    look->epoch = epoch;
-    look->place_deadline_ms = INT64_MAX;
+    if (epoch <= watch->epoch || json_is(child, "state", "pending")) return false;
+    watch->epoch = epoch;
+    watch->place_deadline_ms = INT64_MAX;
     return true;
 }
 
 /* -1: it has not ended, and is to be waited for. */
-static int judge(const struct look *look, const cJSON *child)
+static int judge(const struct job_watch *watch, const cJSON *child)
 {
     int64_t now_ms = monotonic_ms();
-    if (is_over(child)) return conclude(look->job, child);
-    bool unplaced = wait_is_unplaced(child) && now_ms >= look->place_deadline_ms;
-    if (!unplaced && now_ms < look->deadline_ms) return -1;
-    g_autofree char *state = wait_describe(look->job->name, child);
+    if (is_over(child)) return conclude(watch->job, child);
+    bool unplaced = wait_is_unplaced(child) && now_ms >= watch->place_deadline_ms;
+    if (!unplaced && now_ms < watch->deadline_ms) return -1;
+    g_autofree char *state = wait_describe(watch->job->name, child);
     return command_fail(unplaced ? EXIT_NOT_PLACED : EXIT_TIMED_OUT, "timed out: %s", state);
 }
 
-int job_await(struct api *api, const struct job *job, struct reply *reply)
+int job_await(struct api *api, const struct job *job, struct api_response *response)
 {
-    int64_t now_ms = monotonic_ms(), heard_ms = now_ms;
+    int64_t now_ms = monotonic_ms(), contact_ms = now_ms;
     g_autofree char *path = api_path("/v1/children/", job->name, "");
-    struct look look = {.job = job,
-                        .epoch = job->former_epoch,
-                        .deadline_ms = INT64_MAX,
-                        .place_deadline_ms = now_ms + WAIT_PLACE_MS};
-    if (job->timeout_ms != INT64_MAX) look.deadline_ms = now_ms + job->timeout_ms;
+    struct job_watch watch = {.job = job,
+                              .epoch = job->former_epoch,
+                              .deadline_ms = INT64_MAX,
+                              .place_deadline_ms = now_ms + WAIT_PLACE_MS};
+    if (job->timeout_ms != INT64_MAX) watch.deadline_ms = now_ms + job->timeout_ms;
     int exit_code = -1;
     api_learn_servers(api);
     for (uint64_t index = 0; exit_code < 0; now_ms = monotonic_ms()) {
-        bool unplaced = index != 0 && wait_is_unplaced(reply->json);
+        bool unplaced = index != 0 && wait_is_unplaced(response->json);
         int64_t limit_ms =
-            unplaced ? MIN(look.deadline_ms, look.place_deadline_ms) : look.deadline_ms;
-        if (!wait_for_change(api, path, index, limit_ms, reply) || reply->status == 404) {
-            if (reply->exit_code != EXIT_NO_SERVER || now_ms - heard_ms >= RESUME_LIMIT_MS)
-                return reply_fail(reply);
+            unplaced ? MIN(watch.deadline_ms, watch.place_deadline_ms) : watch.deadline_ms;
+        if (!wait_for_change(api, path, index, limit_ms, response) || response->status == 404) {
+            if (response->exit_code != EXIT_NO_SERVER || now_ms - contact_ms >= RESUME_LIMIT_MS)
+                return api_fail(response);
             g_usleep(RESUME_PAUSE_MS * 1000);
             continue;
         }
-        heard_ms = monotonic_ms();
-        index = reply->index;
-        if (has_begun(&look, reply->json) && job->shows_output) {
-            show_output(api, path, look.epoch, look.deadline_ms);
+        contact_ms = monotonic_ms();
+        index = response->index;
+        if (has_begun(&watch, response->json) && job->shows_output) {
+            show_output(api, path, watch.epoch, watch.deadline_ms);
             index = 0; /* much may have happened meanwhile */
         } else {
-            exit_code = judge(&look, reply->json);
+            exit_code = judge(&watch, response->json);
         }
     }
     return exit_code;

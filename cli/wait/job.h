@@ -23,8 +23,9 @@ struct job {
 };
 
 /* Returns the job's own exit code, 128 + N when signal N ended it; or why that is not known, one of
- * enum exit_code. What is not 0 has been explained on stderr. `reply` has the child's last JSON. */
-int job_await(struct api *api, const struct job *job, struct reply *reply);
+ * enum exit_code. What is not 0 has been explained on stderr. `response` has the child's last
+ * JSON. */
+int job_await(struct api *api, const struct job *job, struct api_response *response);
 
 /* Pure. Has this process of it ended, so that it writes nothing more? `child` may be NULL. */
 bool job_epoch_is_over(const cJSON *child, uint64_t epoch);

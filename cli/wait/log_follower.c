@@ -15,7 +15,7 @@ char *log_follower_path(const struct log_follower *follower, const char *path)
 }
 
 /* A line begins. Is it to be shown? */
-static void take_position(struct log_follower *follower)
+static void begin_line(struct log_follower *follower)
 {
     follower->mark[follower->mark_size] = '\0';
     follower->mark_size = 0;
@@ -31,12 +31,12 @@ static void take_position(struct log_follower *follower)
     g_strlcpy(follower->position, follower->mark, sizeof follower->position);
 }
 
-void log_follower_take(const char *bytes, size_t size, void *data)
+void log_follower_feed(const char *bytes, size_t size, void *data)
 {
     struct log_follower *follower = data;
     for (const char *at = bytes, *end = bytes + size; at < end;) {
         if (!follower->in_line) {
-            if (*at == ' ') take_position(follower);
+            if (*at == ' ') begin_line(follower);
             else if (follower->mark_size + 1 < LOG_POSITION_SIZE)
                 follower->mark[follower->mark_size++] = *at;
             at += 1;

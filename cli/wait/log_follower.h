@@ -22,11 +22,11 @@ struct log_follower {
 
 /* Has it shown anything? */
 bool log_follower_has_begun(const struct log_follower *follower);
-/* What to ask for next: `path`, which has a query, and from where on. Newly allocated. */
+/* The path of the next request: `path`, which has a query, and from where on. Newly allocated. */
 char *log_follower_path(const struct log_follower *follower, const char *path);
 /* For api_stream; `data` is the follower. */
-void log_follower_take(const char *bytes, size_t size, void *data);
-/* The answer was cut, perhaps within a line: it comes again as a whole. */
+void log_follower_feed(const char *bytes, size_t size, void *data);
+/* The response was cut, perhaps within a line: it comes again as a whole. */
 void log_follower_begin_again(struct log_follower *follower);
 
 #endif

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #define BAR_WIDTH 20
-#define LOOK_MS 1000 /* a child's reason may change while its deployment does not */
+#define POLL_MS 1000 /* a child's reason may change while its deployment does not */
 /* A rollout has a deadline of its own, but a pause has none, and a CI job must not hang. */
 #define PAUSE_LIMIT_MS (5 * 60 * 1000)
 #define NAMED_MAX 10 /* children that a timeout explains */
@@ -33,7 +33,7 @@ int rollout_exit_code(const cJSON *deployment, bool returns)
     if (json_is(deployment, "state", "running")) return ROLLOUT_GOES_ON;
     if (json_is(deployment, "state", "paused") && cJSON_GetArraySize(failing) == 0)
         return ROLLOUT_GOES_ON; /* by somebody who may resume it */
-    if (json_text(deployment, "superseded_by") != NULL) return EXIT_CONFLICT;
+    if (json_string(deployment, "superseded_by") != NULL) return EXIT_CONFLICT;
     return only_lacks_nodes(failing) ? EXIT_NOT_PLACED : EXIT_ROLLOUT_FAILED;
 }
 
@@ -46,18 +46,18 @@ int rollout_worse(int first, int second)
 
 const char *rollout_state(const cJSON *deployment)
 {
-    if (json_text(deployment, "superseded_by") != NULL && json_is(deployment, "state", "aborted"))
+    if (json_string(deployment, "superseded_by") != NULL && json_is(deployment, "state", "aborted"))
         return "superseded";
     if (json_is(deployment, "state", "rolled_back")) return "rolled back";
     if (json_is(deployment, "state", "running") && json_true(deployment, "rolling_back"))
         return "rolling back";
-    return json_text_or_empty(deployment, "state");
+    return json_string_or_empty(deployment, "state");
 }
 
 /* "NAME: STATE: REASON", without a part that is empty. */
 static char *describe(const char *name, const char *state, const cJSON *object)
 {
-    const char *reason = json_text_or_empty(object, "reason");
+    const char *reason = json_string_or_empty(object, "reason");
     g_autofree char *raw = g_strconcat(name, *state != '\0' ? ": " : "", state,
                                        *reason != '\0' ? ": " : "", reason, NULL);
     return text_for_terminal(raw);
@@ -78,23 +78,23 @@ char *rollout_failures(const cJSON *deployment)
     const cJSON *child = NULL;
     cJSON_ArrayForEach(child, json_member(deployment, "failing"))
     {
-        const char *node = json_text(child, "node");
-        g_autofree char *who = g_strconcat(json_text_or_empty(child, "name"), " failed",
+        const char *node = json_string(child, "node");
+        g_autofree char *who = g_strconcat(json_string_or_empty(child, "name"), " failed",
                                            node == NULL ? NULL : " on ", node, NULL);
         g_autofree char *line = describe(who, "", child);
         g_string_append_printf(text, "%s\n", line);
-        append_output(text, json_text_or_empty(child, "log_tail"));
+        append_output(text, json_string_or_empty(child, "log_tail"));
     }
     return g_string_free(text, FALSE);
 }
 
 /* ---------------------------------------------------------------- progress */
 
-static char *farewell;
+static char *interrupt_message;
 
 static void on_interrupt(int number)
 {
-    ssize_t written = write(STDERR_FILENO, farewell, strlen(farewell));
+    ssize_t written = write(STDERR_FILENO, interrupt_message, strlen(interrupt_message));
     (void)written;
     raise(number); /* now with the default action, so that a calling shell stops too */
 }
@@ -103,8 +103,8 @@ void rollout_catch_interrupts(const char *ids)
 {
     static const int signals[] = {SIGINT, SIGTERM};
     struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, before;
-    g_assert(farewell == NULL);
-    farewell = g_strdup_printf(
+    g_assert(interrupt_message == NULL);
+    interrupt_message = g_strdup_printf(
         "\nbrood: the rollout goes on; to keep watching: brood deployments watch %s\n", ids);
     for (size_t i = 0; i < G_N_ELEMENTS(signals); i++) {
         sigaction(signals[i], NULL, &before);
@@ -145,8 +145,8 @@ static GHashTable *texts_new(void)
     return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
 }
 
-/* Stores `text`, and says whether it differs from the one before. */
-static bool is_news(GHashTable *texts, const char *name, const char *text)
+/* Stores `text`, and returns whether it differs from the one before. */
+static bool store_if_changed(GHashTable *texts, const char *name, const char *text)
 {
     if (g_strcmp0(g_hash_table_lookup(texts, name), text) == 0) return false;
     g_hash_table_insert(texts, g_strdup(name), g_strdup(text));
@@ -168,7 +168,7 @@ static const char *step_word(const cJSON *deployment, const cJSON *child)
     if (json_is(child, "state", "done")) return goes ? "removed" : returns ? "restored" : "done";
     if (json_is(child, "state", "starting"))
         return goes ? "removing" : returns ? "restoring" : "starting";
-    return json_text_or_empty(child, "state");
+    return json_string_or_empty(child, "state");
 }
 
 /* An ordinary start passes through several reasons. Only one that lasts gets a line. */
@@ -176,27 +176,28 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
                           bool goes_on)
 {
     g_autofree char *head = describe(id, rollout_state(deployment), deployment), *current = NULL;
-    bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + LOOK_MS;
+    bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + POLL_MS;
     if (bar) fputs("\r\033[K", stdout);
-    if (progress->sampled_ms == 0 && json_text(deployment, "supersedes") != NULL)
-        printf("%s supersedes %s, which had not ended\n", id, json_text(deployment, "supersedes"));
+    if (progress->sampled_ms == 0 && json_string(deployment, "supersedes") != NULL)
+        printf("%s supersedes %s, which had not ended\n", id,
+               json_string(deployment, "supersedes"));
     if (samples) progress->sampled_ms = monotonic_ms();
-    if (goes_on && is_news(progress->states, "", head)) print_line(deployment, head);
+    if (goes_on && store_if_changed(progress->states, "", head)) print_line(deployment, head);
     const cJSON *child = NULL;
     cJSON_ArrayForEach(child, json_member(deployment, "children"))
     {
-        const char *name = json_text_or_empty(child, "name");
+        const char *name = json_string_or_empty(child, "name");
         if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
-        bool has_reason = is_under_way(child) && *json_text_or_empty(child, "reason") != '\0';
+        bool has_reason = is_under_way(child) && *json_string_or_empty(child, "reason") != '\0';
         g_autofree char *state = describe(name, step_word(deployment, child), NULL);
         g_autofree char *reason = describe(name, "", child);
         if (bar && is_under_way(child)) {
             if (current == NULL) current = g_strdup(has_reason ? reason : state);
             continue;
         }
-        if (is_news(progress->states, name, state)) print_line(deployment, state);
-        bool lasts = samples && !is_news(progress->sampled, name, reason);
-        if (has_reason && lasts && is_news(progress->reasons, name, reason))
+        if (store_if_changed(progress->states, name, state)) print_line(deployment, state);
+        bool lasts = samples && !store_if_changed(progress->sampled, name, reason);
+        if (has_reason && lasts && store_if_changed(progress->reasons, name, reason))
             print_line(deployment, reason);
     }
     if (bar) draw_bar(id, deployment, current);
@@ -209,15 +210,16 @@ char *rollout_show_output(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/logs?tail=20");
     g_autoptr(GString) text = g_string_new(NULL);
-    reply_autoclear struct reply reply = {0};
-    if (!api_ask(api, &(struct question){.method = "GET", .path = path, .once = true}, &reply))
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &(struct api_request){.method = "GET", .path = path, .once = true},
+                  &response))
         return g_strdup("");
-    append_output(text, reply.body);
+    append_output(text, response.body);
     fputs(text->str, stderr);
-    return g_utf8_make_valid(reply.body, -1);
+    return g_utf8_make_valid(response.body, -1);
 }
 
-/* Says what each child that is under way waits for, and what it has written. */
+/* Prints what each child that is under way waits for, and what it has written. */
 static int time_out(struct api *api, const char *id, const cJSON *deployment)
 {
     unsigned under_way = 0, unplaced = 0;
@@ -225,9 +227,9 @@ static int time_out(struct api *api, const char *id, const cJSON *deployment)
     cJSON_ArrayForEach(child, json_member(deployment, "children"))
     {
         if (!is_under_way(child)) continue;
-        unplaced += g_str_has_prefix(json_text_or_empty(child, "reason"), "pending: ") != 0;
+        unplaced += g_str_has_prefix(json_string_or_empty(child, "reason"), "pending: ") != 0;
         if (under_way++ >= NAMED_MAX) continue;
-        const char *name = json_text_or_empty(child, "name");
+        const char *name = json_string_or_empty(child, "name");
         g_autofree char *line = describe(name, "", child);
         fprintf(stderr, "%s\n", line);
         g_free(rollout_show_output(api, name));
@@ -262,15 +264,16 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
     g_autofree char *path = api_path("/v1/deployments/", id, "");
     g_autoptr(GHashTable) states = texts_new(), reasons = texts_new(), sampled = texts_new();
     struct progress progress = {states, reasons, sampled, 0};
-    reply_autoclear struct reply reply = {0};
+    g_auto(api_response) response = {0};
     int64_t moving_ms = monotonic_ms(), limit_ms = deadline_ms;
     int exit_code = ROLLOUT_GOES_ON;
     *deployment = NULL;
     do {
-        wait_for_change(api, path, reply.index, MIN(limit_ms, monotonic_ms() + LOOK_MS), &reply);
-        if (reply.exit_code != EXIT_DONE) break;
+        wait_for_change(api, path, response.index, MIN(limit_ms, monotonic_ms() + POLL_MS),
+                        &response);
+        if (response.exit_code != EXIT_DONE) break;
         cJSON_Delete(*deployment);
-        *deployment = g_steal_pointer(&reply.json);
+        *deployment = g_steal_pointer(&response.json);
         exit_code = rollout_exit_code(*deployment, returns);
         if (output_is_for_people())
             show_progress(&progress, id, *deployment, exit_code == ROLLOUT_GOES_ON);
@@ -278,10 +281,10 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
         if (deadline_ms == INT64_MAX) limit_ms = moving_ms + PAUSE_LIMIT_MS;
     } while (exit_code == ROLLOUT_GOES_ON && monotonic_ms() < limit_ms);
     if (has_bar()) fputs("\r\033[K", stdout);
-    if (reply.exit_code == EXIT_DONE) return conclude(api, id, *deployment, exit_code);
-    if (reply.exit_code != EXIT_NO_SERVER) return reply_fail(&reply);
+    if (response.exit_code == EXIT_DONE) return conclude(api, id, *deployment, exit_code);
+    if (response.exit_code != EXIT_NO_SERVER) return api_fail(&response);
     return command_fail(EXIT_NO_SERVER, "%s; the rollout may go on: brood deployments watch %s",
-                        reply.error, id);
+                        response.error, id);
 }
 
 int64_t rollout_deadline(int64_t timeout_ms)

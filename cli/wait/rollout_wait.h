@@ -1,4 +1,4 @@
-/* rollout_wait.h — follows a deployment to its end, and says what that end means. */
+/* rollout_wait.h — follows a deployment to its end, and maps that end to an exit code. */
 #ifndef BROOD_CLI_WAIT_ROLLOUT_WAIT_H
 #define BROOD_CLI_WAIT_ROLLOUT_WAIT_H
 
@@ -19,12 +19,12 @@ char *rollout_failures(const cJSON *deployment);
 /* Prints a child's last lines on stderr, and returns them for g_free; "" if there are none. */
 char *rollout_show_output(struct api *api, const char *name);
 
-/* From now on SIGINT and SIGTERM say how to go on watching `ids` before they end the program. */
+/* From now on SIGINT and SIGTERM print how to go on watching `ids` before they end the program. */
 void rollout_catch_interrupts(const char *ids);
 
 /* Shows progress, if the output is for people, until the rollout ends or `deadline_ms` passes (of
  * monotonic_ms; INT64_MAX: none). Returns the exit code, explained on stderr unless it is 0.
- * `*deployment` is its last state, for cJSON_Delete; NULL if no server told it. */
+ * `*deployment` is its last state, for cJSON_Delete; NULL if no server returned it. */
 int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,
                   cJSON **deployment);
 

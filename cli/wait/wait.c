@@ -32,7 +32,7 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
     if (json_is(child, "state", "completed")) return WAIT_REACHED;
     /* In back-off without a node it has spent its restart_limit, or can start nowhere. */
     bool gives_up = goal != WAIT_MOVED && json_is(child, "state", "backoff") &&
-                    json_text(child, "node") == NULL && json_text(child, "failure") != NULL;
+                    json_string(child, "node") == NULL && json_string(child, "failure") != NULL;
     return json_is(child, "state", "failed") || gives_up || stays_down ? WAIT_NEVER : WAIT_ON;
 }
 
@@ -49,21 +49,21 @@ struct wait wait_for_option(enum wait_goal goal, int64_t timeout_ms)
 {
     if (timeout_ms >= 0) return wait_for(goal, timeout_ms);
     struct wait wait = wait_for(goal, TIMEOUT_DEFAULT_MS);
-    wait.patience_ms = TIMEOUT_DEFAULT_MS;
+    wait.extension_ms = TIMEOUT_DEFAULT_MS;
     return wait;
 }
 
-static bool conclude(struct reply *reply, enum exit_code exit_code, char *sentence)
+static bool conclude(struct api_response *response, enum exit_code exit_code, char *message)
 {
-    reply->exit_code = exit_code;
-    g_free(reply->error);
-    reply->error = sentence;
+    response->exit_code = exit_code;
+    g_free(response->error);
+    response->error = message;
     return exit_code == EXIT_DONE;
 }
 
 char *wait_describe(const char *name, const cJSON *json)
 {
-    const char *state = json_text(json, "state"), *reason = json_text(json, "reason");
+    const char *state = json_string(json, "state"), *reason = json_string(json, "reason");
     bool explained = reason != NULL && *reason != '\0';
     return g_strdup_printf("%s is %s%s%s", name, state == NULL ? "gone" : state,
                            explained ? ": " : "", explained ? reason : "");
@@ -75,7 +75,7 @@ bool wait_stays_down(const cJSON *child)
 }
 
 /* Why it will not get there; with the way out when somebody has stopped it. */
-static char *never_state(const char *name, const cJSON *child, enum wait_goal goal)
+static char *describe_unreachable(const char *name, const cJSON *child, enum wait_goal goal)
 {
     if (!is_to_run(goal) || !wait_stays_down(child) || json_is(child, "state", "failed"))
         return wait_describe(name, child);
@@ -86,22 +86,24 @@ static char *never_state(const char *name, const cJSON *child, enum wait_goal go
 
 bool wait_is_unplaced(const cJSON *child)
 {
-    const char *reason = json_text(child, "reason");
+    const char *reason = json_string(child, "reason");
     return json_is(child, "state", "pending") && reason != NULL && *reason != '\0';
 }
 
 bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t limit_ms,
-                     struct reply *reply)
+                     struct api_response *response)
 {
     uint64_t wait_ms = (uint64_t)CLAMP(limit_ms - monotonic_ms(), 1, QUERY_MS);
     g_autofree char *query =
         index == 0 ? g_strdup(path)
                    : g_strdup_printf("%s?index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GUINT64_FORMAT,
                                      path, index, wait_ms);
-    struct question question = {
-        .method = "GET", .path = query, .outlives = true, .wait_ms = index == 0 ? 0 : wait_ms};
-    api_ask(api, &question, reply);
-    return reply->exit_code == EXIT_DONE || reply->status == 404;
+    struct api_request request = {.method = "GET",
+                                  .path = query,
+                                  .outlasts_outage = true,
+                                  .wait_ms = index == 0 ? 0 : wait_ms};
+    api_send(api, &request, response);
+    return response->exit_code == EXIT_DONE || response->status == 404;
 }
 
 enum wait_own wait_own_time(const cJSON *child, uint64_t *first_fencing_token)
@@ -115,11 +117,11 @@ enum wait_own wait_own_time(const cJSON *child, uint64_t *first_fencing_token)
     return stops && *first_fencing_token == 0 ? WAIT_OWN_STOP : WAIT_OWN_NONE;
 }
 
-static bool give_up(const char *name, struct reply *reply)
+static bool give_up(const char *name, struct api_response *response)
 {
-    g_autofree char *state = wait_describe(name, reply->json);
-    enum exit_code exit_code = wait_is_unplaced(reply->json) ? EXIT_NOT_PLACED : EXIT_TIMED_OUT;
-    return conclude(reply, exit_code, g_strdup_printf("timed out: %s", state));
+    g_autofree char *state = wait_describe(name, response->json);
+    enum exit_code exit_code = wait_is_unplaced(response->json) ? EXIT_NOT_PLACED : EXIT_TIMED_OUT;
+    return conclude(response, exit_code, g_strdup_printf("timed out: %s", state));
 }
 
 bool wait_has_readiness(const cJSON *child)
@@ -132,13 +134,13 @@ bool wait_has_readiness(const cJSON *child)
 /* For how long it has run by the clock of its node. */
 static int64_t age_ms(const cJSON *child)
 {
-    const char *started = json_text(child, "started_at");
+    const char *started = json_string(child, "started_at");
     int64_t started_ms = 0;
     if (started == NULL || !human_parse_time(started, &started_ms)) return 0;
     return MAX((int64_t)clock_wall_ms() - started_ms, 0);
 }
 
-/* How much longer a running child must run to count as stable. If it already ran at the first look,
+/* How much longer a running child must run to count as stable. If it already ran at the first poll,
  * its age counts, so that waiting for several in turn does not add up. */
 static int64_t until_stable_ms(const cJSON *child, struct wait *wait, bool first)
 {
@@ -159,17 +161,17 @@ static bool is_another(const cJSON *child, const struct wait *wait)
             (uint64_t)json_number(child, "create_index") > wait->index);
 }
 
-static bool never(const char *name, const cJSON *child, const struct wait *wait,
-                  struct reply *reply)
+static bool fail_unreachable(const char *name, const cJSON *child, const struct wait *wait,
+                             struct api_response *response)
 {
-    if (child == NULL) return false; /* the server's own sentence */
+    if (child == NULL) return false; /* the server's own message */
     bool failed = json_is(child, "failure", "bad_artifact") || json_is(child, "state", "failed") ||
                   json_is(child, "state", "backoff");
-    return conclude(reply, failed ? EXIT_FAILED : EXIT_CONFLICT,
-                    never_state(name, child, wait->goal));
+    return conclude(response, failed ? EXIT_FAILED : EXIT_CONFLICT,
+                    describe_unreachable(name, child, wait->goal));
 }
 
-bool wait_child(struct api *api, const char *name, struct wait *wait, struct reply *reply)
+bool wait_child(struct api *api, const char *name, struct wait *wait, struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/children/", name, "");
     uint64_t index = 0;
@@ -178,50 +180,50 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct rep
     enum wait_own own = WAIT_OWN_NONE;
     for (;;) {
         int64_t limit_ms = own != WAIT_OWN_NONE ? INT64_MAX : deadline_ms;
-        if (index != 0 && wait_is_unplaced(reply->json))
+        if (index != 0 && wait_is_unplaced(response->json))
             limit_ms = MIN(wait->place_deadline_ms, deadline_ms);
         if (more_ms > 0) limit_ms = MIN(limit_ms, monotonic_ms() + more_ms);
-        if (!wait_for_change(api, path, index, limit_ms, reply)) return false;
-        index = reply->index;
-        const cJSON *child = reply->status == 404 ? NULL : reply->json;
+        if (!wait_for_change(api, path, index, limit_ms, response)) return false;
+        index = response->index;
+        const cJSON *child = response->status == 404 ? NULL : response->json;
         if (is_another(child, wait)) {
-            return conclude(reply, EXIT_CONFLICT,
+            return conclude(response, EXIT_CONFLICT,
                             g_strdup_printf("%s was changed by somebody else before it ran", name));
         }
         switch (wait_judge(child, wait->goal)) {
         case WAIT_REACHED:
             more_ms = until_stable_ms(child, wait, first);
             if (more_ms == 0) {
-                wait->deadline_ms = MAX(wait->deadline_ms, monotonic_ms() + wait->patience_ms);
-                return conclude(reply, EXIT_DONE, NULL);
+                wait->deadline_ms = MAX(wait->deadline_ms, monotonic_ms() + wait->extension_ms);
+                return conclude(response, EXIT_DONE, NULL);
             }
             break;
-        case WAIT_NEVER: return never(name, child, wait, reply);
+        case WAIT_NEVER: return fail_unreachable(name, child, wait, response);
         case WAIT_ON: more_ms = 0; break;
         }
         first = false;
         int64_t now_ms = monotonic_ms();
-        own = wait->patience_ms > 0 ? wait_own_time(child, &wait->first_fencing_token)
-                                    : WAIT_OWN_NONE;
-        if (own == WAIT_OWN_STOP) deadline_ms = MAX(deadline_ms, now_ms + wait->patience_ms);
-        if (own == WAIT_OWN_NONE && now_ms >= deadline_ms) return give_up(name, reply);
+        own = wait->extension_ms > 0 ? wait_own_time(child, &wait->first_fencing_token)
+                                     : WAIT_OWN_NONE;
+        if (own == WAIT_OWN_STOP) deadline_ms = MAX(deadline_ms, now_ms + wait->extension_ms);
+        if (own == WAIT_OWN_NONE && now_ms >= deadline_ms) return give_up(name, response);
         if (wait_is_unplaced(child) && now_ms >= wait->place_deadline_ms)
-            return give_up(name, reply);
+            return give_up(name, response);
     }
 }
 
 bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
-               struct reply *reply)
+               struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/nodes/", name, "");
     int64_t deadline_ms = monotonic_ms() + timeout_ms;
-    for (uint64_t index = 0;; index = reply->index) {
-        if (!wait_for_change(api, path, index, deadline_ms, reply)) return false;
-        if (reply->status == 404) return false;
-        if (json_is(reply->json, "state", state)) return true;
+    for (uint64_t index = 0;; index = response->index) {
+        if (!wait_for_change(api, path, index, deadline_ms, response)) return false;
+        if (response->status == 404) return false;
+        if (json_is(response->json, "state", state)) return true;
         if (monotonic_ms() >= deadline_ms) {
-            g_autofree char *present = wait_describe(name, reply->json);
-            return conclude(reply, EXIT_TIMED_OUT, g_strdup_printf("timed out: %s", present));
+            g_autofree char *present = wait_describe(name, response->json);
+            return conclude(response, EXIT_TIMED_OUT, g_strdup_printf("timed out: %s", present));
         }
     }
 }

@@ -1,4 +1,4 @@
-/* wait.h — waits until a child, or a node, is as it was asked to be. */
+/* wait.h — waits until a child, or a node, reaches the requested state. */
 #ifndef BROOD_CLI_WAIT_WAIT_H
 #define BROOD_CLI_WAIT_WAIT_H
 
@@ -59,7 +59,7 @@ struct wait {
     enum wait_goal goal;
     int64_t deadline_ms;       /* of monotonic_ms; extended for the next child in turn */
     int64_t place_deadline_ms; /* applies while no node fits; INT64_MAX: none */
-    int64_t patience_ms;       /* the timeout after a wait_own phase; 0: the deadline is strict */
+    int64_t extension_ms;      /* the timeout after a wait_own phase; 0: the deadline is strict */
     int64_t stable_ms;         /* RUNNING: it has run for so long by then */
     struct wait_seen seen;     /* by a wait before this one */
     uint64_t first_fencing_token; /* see wait_own_time */
@@ -73,13 +73,14 @@ struct wait wait_for_option(enum wait_goal goal, int64_t timeout_ms);
 /* A blocking query: returns when `path` has changed after `index` (0: at once), at the time
  * `limit_ms`, or after some seconds. True for success and for 404. */
 bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t limit_ms,
-                     struct reply *reply);
+                     struct api_response *response);
 
-/* Waits by blocking queries. Then `reply` holds the child's last JSON, and the exit code with a
- * sentence when it is not EXIT_DONE; `wait->seen` is what it has seen. */
-bool wait_child(struct api *api, const char *name, struct wait *wait, struct reply *reply);
+/* Waits by blocking queries. Then `response` holds the child's last JSON, and the exit code with a
+ * message when it is not EXIT_DONE; `wait->seen` is what it has seen. */
+bool wait_child(struct api *api, const char *name, struct wait *wait,
+                struct api_response *response);
 /* Until a node has the state. */
 bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
-               struct reply *reply);
+               struct api_response *response);
 
 #endif

@@ -14,20 +14,20 @@ cJSON *json_member_at(const cJSON *object, const char *path)
     return json_member_at(json_member(object, key), dot + 1);
 }
 
-const char *json_text(const cJSON *object, const char *key)
+const char *json_string(const cJSON *object, const char *key)
 {
     return cJSON_GetStringValue(json_member(object, key));
 }
 
-const char *json_text_or(const cJSON *object, const char *key, const char *fallback)
+const char *json_string_or(const cJSON *object, const char *key, const char *fallback)
 {
-    const char *text = json_text(object, key);
+    const char *text = json_string(object, key);
     return text == NULL || *text == '\0' ? fallback : text;
 }
 
-const char *json_text_or_empty(const cJSON *object, const char *key)
+const char *json_string_or_empty(const cJSON *object, const char *key)
 {
-    return json_text_or(object, key, "");
+    return json_string_or(object, key, "");
 }
 
 double json_number(const cJSON *object, const char *key)
@@ -43,7 +43,7 @@ bool json_true(const cJSON *object, const char *key)
 
 bool json_is(const cJSON *object, const char *key, const char *text)
 {
-    return g_strcmp0(json_text(object, key), text) == 0;
+    return g_strcmp0(json_string(object, key), text) == 0;
 }
 
 cJSON *json_named(const cJSON *array, const char *name)

@@ -17,13 +17,13 @@ cJSON *json_member(const cJSON *object, const char *key);
 cJSON *json_member_at(const cJSON *object, const char *path);
 
 /* NULL, "", 0 and false if the member is missing or has another type. */
-const char *json_text(const cJSON *object, const char *key);
-const char *json_text_or_empty(const cJSON *object, const char *key);
+const char *json_string(const cJSON *object, const char *key);
+const char *json_string_or_empty(const cJSON *object, const char *key);
 double json_number(const cJSON *object, const char *key);
 bool json_true(const cJSON *object, const char *key);
 /* `fallback` also replaces an empty string. */
-const char *json_text_or(const cJSON *object, const char *key, const char *fallback);
-/* Whether json_text would return `text`, which may be NULL. */
+const char *json_string_or(const cJSON *object, const char *key, const char *fallback);
+/* Whether json_string would return `text`, which may be NULL. */
 bool json_is(const cJSON *object, const char *key, const char *text);
 
 /* The first item of an array whose member "name" is `name`, or NULL. */

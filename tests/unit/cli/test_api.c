@@ -1,4 +1,4 @@
-/* Asking servers: the next one when one is away, and what the outcome is called. */
+/* Requests to servers: failover, and the exit code of each outcome. */
 #include "cli/api.h"
 #include "cli/command.h"
 #include "cli/wait/job.h"
@@ -42,9 +42,9 @@ static struct api *open_api(bool with_server)
     return api;
 }
 
-static void close_api(struct api *api, struct reply *reply)
+static void close_api(struct api *api, struct api_response *response)
 {
-    reply_clear(reply);
+    api_response_clear(response);
     api_close(api);
     g_clear_pointer(&global_options.server, g_free);
 }
@@ -52,89 +52,92 @@ static void close_api(struct api *api, struct reply *reply)
 START_TEST(the_next_server_is_asked_when_one_is_away)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
-    ck_assert(api_get(api, "/v1/children", &reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_DONE);
-    ck_assert_str_eq(reply.body, "GET /v1/children [] ");
-    ck_assert_uint_eq(reply.index, 17);
-    ck_assert_ptr_null(reply.error);
-    close_api(api, &reply);
+    struct api_response response = {0};
+    ck_assert(api_get(api, "/v1/children", &response));
+    ck_assert_int_eq(response.exit_code, EXIT_DONE);
+    ck_assert_str_eq(response.body, "GET /v1/children [] ");
+    ck_assert_uint_eq(response.index, 17);
+    ck_assert_ptr_null(response.error);
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(a_write_reaches_the_next_server_with_its_body)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
-    struct question question = {.method = "POST", .path = "/x", .body = "{}", .body_size = 2};
-    ck_assert(api_ask(api, &question, &reply));
-    ck_assert_str_eq(reply.body, "POST /x [application/json] {}");
-    close_api(api, &reply);
+    struct api_response response = {0};
+    struct api_request request = {.method = "POST", .path = "/x", .body = "{}", .body_size = 2};
+    ck_assert(api_send(api, &request, &response));
+    ck_assert_str_eq(response.body, "POST /x [application/json] {}");
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(no_server_at_all_is_exit_code_8)
 {
     struct api *api = open_api(false);
-    struct reply reply = {0};
-    ck_assert(!api_get(api, "/v1/children", &reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_NO_SERVER);
-    ck_assert_uint_eq(reply.status, 0);
-    ck_assert_ptr_nonnull(strstr(reply.error, "cannot reach http://127.0.0.1:"));
-    close_api(api, &reply);
+    struct api_response response = {0};
+    ck_assert(!api_get(api, "/v1/children", &response));
+    ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
+    ck_assert_uint_eq(response.status, 0);
+    ck_assert_ptr_nonnull(strstr(response.error, "cannot reach http://127.0.0.1:"));
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(a_living_server_s_refusal_is_told_rather_than_a_dead_one)
 {
     int exit_code = EXIT_DONE;
-    struct reply reply = {0};
+    struct api_response response = {0};
     global_options.server =
         g_strdup_printf("127.0.0.1:%u,127.0.0.1:%u", http_peer_port(), silent_port);
     struct api *api = api_open(&exit_code);
     g_autofree char *wanted =
         g_strdup_printf("http://127.0.0.1:%u answers: none is known (no_leader)", http_peer_port());
     api_limit(api, 1000);
-    ck_assert(!api_get(api, "/leaderless", &reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_NO_SERVER);
-    ck_assert_uint_eq(reply.status, 503);
-    ck_assert_str_eq(reply.error, wanted);
-    close_api(api, &reply);
+    ck_assert(!api_get(api, "/leaderless", &response));
+    ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
+    ck_assert_uint_eq(response.status, 503);
+    ck_assert_str_eq(response.error, wanted);
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(an_error_that_is_no_problem_document_has_its_status)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
-    ck_assert(!api_get(api, "/missing", &reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_NOT_FOUND);
-    ck_assert_str_eq(reply.error, "the server answered with status 404");
-    close_api(api, &reply);
+    struct api_response response = {0};
+    ck_assert(!api_get(api, "/missing", &response));
+    ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
+    ck_assert_str_eq(response.error, "the server answered with status 404");
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(what_a_lost_answer_has_removed_is_removed)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
-    ck_assert(!api_ask(api, &(struct question){.method = "DELETE", .path = "/missing"}, &reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_NOT_FOUND);
-    ck_assert(api_ask(api, &(struct question){.method = "DELETE", .path = "/vanishing"}, &reply));
-    ck_assert_ptr_null(reply.error);
-    close_api(api, &reply);
+    struct api_response response = {0};
+    ck_assert(
+        !api_send(api, &(struct api_request){.method = "DELETE", .path = "/missing"}, &response));
+    ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
+    ck_assert(
+        api_send(api, &(struct api_request){.method = "DELETE", .path = "/vanishing"}, &response));
+    ck_assert_ptr_null(response.error);
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(what_a_lost_answer_may_have_done_is_said)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
-    ck_assert(!api_ask(api, &(struct question){.method = "POST", .path = "/vanishing"}, &reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_NOT_FOUND);
-    ck_assert_str_eq(reply.error, "the server answered with status 404; an earlier try had no "
-                                  "clear answer, so it may have been done");
-    close_api(api, &reply);
+    struct api_response response = {0};
+    ck_assert(
+        !api_send(api, &(struct api_request){.method = "POST", .path = "/vanishing"}, &response));
+    ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
+    ck_assert_str_eq(response.error, "the server answered with status 404; an earlier try had no "
+                                     "clear answer, so it may have been done");
+    close_api(api, &response);
 }
 END_TEST
 
@@ -147,39 +150,39 @@ static void count_bytes(const char *bytes, size_t size, void *data)
 START_TEST(a_stream_is_passed_on_as_it_comes)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
+    struct api_response response = {0};
     size_t total = 0;
-    api_stream(api, &(struct question){.method = "GET", .path = "/long"}, count_bytes, &total,
-               &reply);
-    ck_assert_int_eq(reply.exit_code, EXIT_DONE);
+    api_stream(api, &(struct api_request){.method = "GET", .path = "/long"}, count_bytes, &total,
+               &response);
+    ck_assert_int_eq(response.exit_code, EXIT_DONE);
     ck_assert_uint_eq(total, HTTP_PEER_LONG_BODY);
-    api_stream(api, &(struct question){.method = "GET", .path = "/missing"}, count_bytes, &total,
-               &reply);
-    ck_assert_int_eq(reply.exit_code, EXIT_NOT_FOUND);
-    ck_assert_str_eq(reply.body, "no such thing");
+    api_stream(api, &(struct api_request){.method = "GET", .path = "/missing"}, count_bytes, &total,
+               &response);
+    ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
+    ck_assert_str_eq(response.body, "no such thing");
     ck_assert_uint_eq(total, HTTP_PEER_LONG_BODY);
-    close_api(api, &reply);
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(an_answer_has_begun_though_it_was_cut_before_its_first_byte)
 {
     struct api *api = open_api(true);
-    struct reply reply = {0};
+    struct api_response response = {0};
     size_t total = 0;
     api_limit(api, 1000);
-    api_stream(api, &(struct question){.method = "GET", .path = "/cut"}, count_bytes, &total,
-               &reply);
-    ck_assert_int_eq(reply.exit_code, EXIT_NO_SERVER);
-    ck_assert(reply.begun);
+    api_stream(api, &(struct api_request){.method = "GET", .path = "/cut"}, count_bytes, &total,
+               &response);
+    ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
+    ck_assert(response.begun);
     api_limit(api, 1000);
-    api_stream(api, &(struct question){.method = "GET", .path = "/leaderless"}, count_bytes, &total,
-               &reply);
-    ck_assert_int_eq(reply.exit_code, EXIT_NO_SERVER);
-    ck_assert_uint_eq(reply.status, 503);
-    ck_assert(!reply.begun);
+    api_stream(api, &(struct api_request){.method = "GET", .path = "/leaderless"}, count_bytes,
+               &total, &response);
+    ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
+    ck_assert_uint_eq(response.status, 503);
+    ck_assert(!response.begun);
     ck_assert_uint_eq(total, 0);
-    close_api(api, &reply);
+    close_api(api, &response);
 }
 END_TEST
 
@@ -190,22 +193,22 @@ START_TEST(a_log_that_cannot_be_read_is_not_followed_in_silence)
     ck_assert_int_eq(options_parse(logs_command.options[0], &argc, argv, NULL), OPTIONS_PARSED);
     struct invocation call = {.arguments = argv + 1, .count = 1, .api = open_api(true)};
     ck_assert_int_eq(logs_command.run(&call), EXIT_NO_SERVER);
-    close_api(call.api, &(struct reply){0});
+    close_api(call.api, &(struct api_response){0});
 }
 END_TEST
 
-/* Nobody knows of it at first, and later its answer is cut. */
+/* Nobody knows of it at first, and later its response is cut. */
 START_TEST(a_job_s_output_is_shown_whole)
 {
     char shown[64] = "";
     struct api *api = open_api(true);
-    struct reply reply = {0};
+    struct api_response response = {0};
     struct job job = {.name = "late", .timeout_ms = INT64_MAX, .shows_output = true};
     FILE *file = tmpfile();
     int before = dup(STDOUT_FILENO);
     fflush(stdout);
     dup2(fileno(file), STDOUT_FILENO);
-    int exit_code = job_await(api, &job, &reply);
+    int exit_code = job_await(api, &job, &response);
     dup2(before, STDOUT_FILENO);
     close(before);
     rewind(file);
@@ -213,20 +216,20 @@ START_TEST(a_job_s_output_is_shown_whole)
     ck_assert_str_eq(shown, "old\nat\nla\nlast\n");
     ck_assert_int_eq(exit_code, EXIT_DONE);
     fclose(file);
-    close_api(api, &reply);
+    close_api(api, &response);
 }
 END_TEST
 
 START_TEST(fields_of_another_type_count_as_absent)
 {
     cJSON *json = cJSON_Parse("{\"text\":\"x\",\"number\":5,\"yes\":true}");
-    ck_assert_str_eq(json_text(json, "text"), "x");
-    ck_assert_ptr_null(json_text(json, "number"));
-    ck_assert_ptr_null(json_text(NULL, "text"));
+    ck_assert_str_eq(json_string(json, "text"), "x");
+    ck_assert_ptr_null(json_string(json, "number"));
+    ck_assert_ptr_null(json_string(NULL, "text"));
     ck_assert(json_number(json, "number") == 5);
     ck_assert(json_number(json, "text") == 0);
     ck_assert(json_true(json, "yes") && !json_true(json, "number") && !json_true(NULL, "yes"));
-    g_autofree char *part = encoded("a/b c?&=é");
+    g_autofree char *part = url_encode("a/b c?&=é");
     ck_assert_str_eq(part, "a%2Fb%20c%3F%26%3D%C3%A9");
     cJSON_Delete(json);
 }

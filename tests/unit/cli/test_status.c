@@ -1,4 +1,4 @@
-/* What brood status makes of the servers' answers. */
+/* What brood status makes of the servers' responses. */
 #include "base/message.h"
 #include "cli/api.h"
 #include "cli/status.h"
@@ -18,9 +18,9 @@ static cJSON *parse(const char *text)
 
 static Brood__Cluster *parse_cluster(const char *text)
 {
-    reply_autoclear struct reply reply = {.body = g_strdelimit(g_strdup(text), "'", '"')};
-    ck_assert_msg(reply_decode_cluster(&reply), "%s", text);
-    return g_steal_pointer(&reply.cluster);
+    g_auto(api_response) response = {.body = g_strdelimit(g_strdup(text), "'", '"')};
+    ck_assert_msg(api_decode_cluster(&response), "%s", text);
+    return g_steal_pointer(&response.cluster);
 }
 
 /* "SUBJECT: DETAIL" of each problem, then "note: …", a line each. */
@@ -36,9 +36,9 @@ static char *judged(const char *cluster, const char *nodes, const char *children
     const cJSON *item = NULL;
     cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(status, "problems"))
     {
-        g_string_append_printf(text, "%s: %s\n", json_text(item, "subject"),
-                               json_text(item, "detail"));
-        ck_assert_ptr_nonnull(json_text(item, "advice"));
+        g_string_append_printf(text, "%s: %s\n", json_string(item, "subject"),
+                               json_string(item, "detail"));
+        ck_assert_ptr_nonnull(json_string(item, "advice"));
     }
     ck_assert_int_eq(json_true(status, "ok"), text->len == 0);
     cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(status, "notes"))
@@ -99,7 +99,7 @@ START_TEST(a_job_that_has_failed_is_a_note)
 }
 END_TEST
 
-START_TEST(an_alarm_is_told_once)
+START_TEST(an_alarm_is_reported_once)
 {
     expect("cluster: something new\nnode n3: lost: its lease has ended\n",
            "{'alarms':[{'code':'nodes_lost','detail':'1 nodes are silent or lost'},"
@@ -115,9 +115,9 @@ START_TEST(the_answers_of_other_releases_are_understood)
            "{'added_later':1,'rebalance':'nightly','servers':[{'id':1,'role':'witness'}],"
            "'alarms':[{'code':'disk_low','detail':'low','since':5}]}",
            "[]", "[]");
-    reply_autoclear struct reply reply = {.body = g_strdup("<html>")};
-    ck_assert(!reply_decode_cluster(&reply));
-    ck_assert_int_eq(reply.exit_code, EXIT_FAILED);
+    g_auto(api_response) response = {.body = g_strdup("<html>")};
+    ck_assert(!api_decode_cluster(&response));
+    ck_assert_int_eq(response.exit_code, EXIT_FAILED);
 }
 END_TEST
 
@@ -135,8 +135,8 @@ START_TEST(what_another_server_says_of_itself_counts)
     const cJSON *problems = cJSON_GetObjectItemCaseSensitive(status, "problems");
     const cJSON *notes = cJSON_GetObjectItemCaseSensitive(status, "notes");
     ck_assert_int_eq(cJSON_GetArraySize(problems), 2);
-    ck_assert_str_eq(json_text(cJSON_GetArrayItem(problems, 1), "subject"), "server 2");
-    ck_assert_str_eq(json_text(cJSON_GetArrayItem(problems, 1), "detail"), "1 MB are free");
+    ck_assert_str_eq(json_string(cJSON_GetArrayItem(problems, 1), "subject"), "server 2");
+    ck_assert_str_eq(json_string(cJSON_GetArrayItem(problems, 1), "detail"), "1 MB are free");
     ck_assert_str_eq(cJSON_GetStringValue(cJSON_GetArrayItem(notes, 0)),
                      "server 3 did not report its status: no answer");
 }
@@ -153,14 +153,14 @@ START_TEST(the_leader_s_alarms_are_not_repeated_as_its_own)
 }
 END_TEST
 
-/* What is advised for an alarm; NULL: another line tells of it. */
+/* What is advised for an alarm; NULL: another line reports it. */
 static char *advice_for(const char *code)
 {
     g_autofree char *text = g_strdup_printf("{'alarms':[{'code':'%s','detail':'x'}]}", code);
     message_autofree Brood__Cluster *cluster = parse_cluster(text);
     g_autoptr(cJSON) status = status_judge(&(struct status_known){.cluster = cluster});
     const cJSON *problems = cJSON_GetObjectItemCaseSensitive(status, "problems");
-    return g_strdup(json_text(cJSON_GetArrayItem(problems, 0), "advice"));
+    return g_strdup(json_string(cJSON_GetArrayItem(problems, 0), "advice"));
 }
 
 START_TEST(each_alarm_of_a_server_has_its_own_advice)
@@ -187,7 +187,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, what_is_stuck_is_trouble_though_it_never_ran);
     tcase_add_test(tests, what_was_ordered_is_a_note);
     tcase_add_test(tests, a_job_that_has_failed_is_a_note);
-    tcase_add_test(tests, an_alarm_is_told_once);
+    tcase_add_test(tests, an_alarm_is_reported_once);
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
     tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);

@@ -15,12 +15,12 @@ static void expect_yaml(const char *yaml, const char *json)
     cJSON_Delete(documents);
 }
 
-static void expect_refused(const char *yaml, const char *sentence)
+static void expect_refused(const char *yaml, const char *message)
 {
     g_autoptr(GError) error = NULL;
     cJSON *documents = yaml_parse(yaml, strlen(yaml), &error);
     ck_assert_msg(documents == NULL, "'%s' was taken", yaml);
-    ck_assert_msg(strstr(error->message, sentence) != NULL, "%s: %s", yaml, error->message);
+    ck_assert_msg(strstr(error->message, message) != NULL, "%s: %s", yaml, error->message);
 }
 
 START_TEST(plain_scalars_are_read_as_yaml_1_2_does)

@@ -10,12 +10,12 @@ static cJSON *parse(const char *single_quoted)
 START_TEST(a_missing_member_or_one_of_another_type_reads_as_empty)
 {
     g_autoptr(cJSON) json = parse("{'s':'x','e':'','n':2,'t':true,'o':{'a':[{'name':'w'}]}}");
-    ck_assert_str_eq(json_text(json, "s"), "x");
-    ck_assert_ptr_null(json_text(json, "S"));
-    ck_assert_ptr_null(json_text(json, "n"));
-    ck_assert_ptr_null(json_text(NULL, "s"));
-    ck_assert_str_eq(json_text_or_empty(json, "n"), "");
-    ck_assert_str_eq(json_text_or(json, "e", "-"), "-");
+    ck_assert_str_eq(json_string(json, "s"), "x");
+    ck_assert_ptr_null(json_string(json, "S"));
+    ck_assert_ptr_null(json_string(json, "n"));
+    ck_assert_ptr_null(json_string(NULL, "s"));
+    ck_assert_str_eq(json_string_or_empty(json, "n"), "");
+    ck_assert_str_eq(json_string_or(json, "e", "-"), "-");
     ck_assert(json_number(json, "n") == 2 && json_number(json, "s") == 0);
     ck_assert(json_true(json, "t") && !json_true(json, "n"));
     ck_assert(json_is(json, "s", "x") && json_is(json, "n", NULL) && !json_is(json, "e", NULL));
