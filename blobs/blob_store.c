@@ -27,8 +27,8 @@
 struct file {
     uint64_t size;
     /* The newest revision at which a push came to rely on it, or the state had the blob; 0: none
-     * is known. And when it was last asked for. */
-    uint64_t asked_index, asked_ms;
+     * is known. And when it was last requested. */
+    uint64_t asked_index, requested_ms;
     uint64_t scrub_ms;   /* when to check it next */
     atomic_bool damaged; /* at its last check. It stays until a good copy replaces it */
 };
@@ -76,7 +76,7 @@ static void unclaim(struct blob_store *store, const char *sum)
     g_mutex_unlock(&store->mutex);
 }
 
-static struct file *note_file(struct blob_store *store, const char *sum, uint64_t size)
+static struct file *record_file(struct blob_store *store, const char *sum, uint64_t size)
 {
     g_mutex_lock(&store->mutex);
     struct file *file = g_hash_table_lookup(store->files, sum);
@@ -86,7 +86,7 @@ static struct file *note_file(struct blob_store *store, const char *sum, uint64_
     g_mutex_unlock(&store->mutex);
     file->size = size;
     file->damaged = false;
-    file->asked_ms = clock_boot_ms();
+    file->requested_ms = clock_boot_ms();
     return file;
 }
 
@@ -131,10 +131,10 @@ static bool is_on_disk(const struct blob_store *store, const char *sum, uint64_t
     return stat(path, &status) == 0 && (uint64_t)status.st_size == size;
 }
 
-/* ------------------------------------------------------------------ bounds */
+/* ------------------------------------------------------------------ limits */
 
-bool blob_store_enter(struct blob_store *store, enum blob_transfer kind, const char *caller,
-                      struct fault *fault)
+bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind,
+                               const char *caller, struct fault *fault)
 {
     GQueue *transfers = &store->transfers[kind];
     unsigned own = 0;
@@ -142,22 +142,22 @@ bool blob_store_enter(struct blob_store *store, enum blob_transfer kind, const c
     for (const GList *at = transfers->head; at != NULL; at = at->next)
         own += strcmp(at->data, caller) == 0;
     bool full = transfers->length >= LIMIT_BLOB_TRANSFERS;
-    bool entered = !full && (kind == BLOB_COPY || own < CALLER_TRANSFERS);
-    if (entered) g_queue_push_tail(transfers, (char *)caller);
+    bool admitted = !full && (kind == BLOB_COPY || own < CALLER_TRANSFERS);
+    if (admitted) g_queue_push_tail(transfers, (char *)caller);
     g_mutex_unlock(&store->mutex);
-    return entered ||
+    return admitted ||
            fault_set(fault, FAULT_THROTTLED, "", "%d blobs%s are on their way already",
                      full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS, full ? "" : " of this caller");
 }
 
-void blob_store_leave(struct blob_store *store, enum blob_transfer kind, const char *caller)
+void blob_store_end_transfer(struct blob_store *store, enum blob_transfer kind, const char *caller)
 {
     g_mutex_lock(&store->mutex);
     g_queue_remove(&store->transfers[kind], caller);
     g_mutex_unlock(&store->mutex);
 }
 
-bool blob_store_is_busy(struct blob_store *store, enum blob_transfer kind)
+bool blob_store_has_transfers(struct blob_store *store, enum blob_transfer kind)
 {
     g_mutex_lock(&store->mutex);
     bool busy = store->transfers[kind].length > 0;
@@ -165,7 +165,7 @@ bool blob_store_is_busy(struct blob_store *store, enum blob_transfer kind)
     return busy;
 }
 
-bool blob_store_gives_way(struct blob_store *store)
+bool blob_store_should_throttle(struct blob_store *store)
 {
     uint64_t revision = state_revision(shared_state_read(store->plane->state));
     shared_state_done(store->plane->state);
@@ -192,18 +192,18 @@ bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size
     shared_state_done(store->plane->state);
     known = known || blob_store_has(store, sum);
     g_mutex_lock(&store->mutex);
-    uint64_t coming = store->reserved_bytes + size;
-    bool bounded = known || store->stored_bytes + coming <= store->options.bytes_max;
+    uint64_t reserved = store->reserved_bytes + size;
+    bool within_limit = known || store->stored_bytes + reserved <= store->options.bytes_max;
     bool fits = status.disk.reserve_bytes == 0 ||
-                coming + status.disk.reserve_bytes <= status.disk.free_bytes;
-    if (bounded && fits) store->reserved_bytes = coming;
+                reserved + status.disk.reserve_bytes <= status.disk.free_bytes;
+    if (within_limit && fits) store->reserved_bytes = reserved;
     g_mutex_unlock(&store->mutex);
-    return (bounded && fits) ||
+    return (within_limit && fits) ||
            fault_set(fault, FAULT_LIMIT, "",
                      "server %" G_GUINT64_FORMAT " has no room for %" G_GUINT64_FORMAT
                      " more bytes %s; 'brood blobs' shows which may be removed",
                      store->options.server_id, size,
-                     bounded ? "on its disk" : "within --blob-store-size");
+                     within_limit ? "on its disk" : "within --blob-store-size");
 }
 
 void blob_store_release(struct blob_store *store, uint64_t size)
@@ -215,32 +215,32 @@ void blob_store_release(struct blob_store *store, uint64_t size)
 
 /* ------------------------------------------------------------------ new files */
 
-char *blob_store_new_part(const struct blob_store *store)
+char *blob_store_temp_path(const struct blob_store *store)
 {
     g_autofree char *name = g_uuid_string_random();
     mkdir(store->folder, 0700); /* if it is missing after that, opening the file says so */
     return g_strconcat(store->folder, "/", name, ".part", NULL);
 }
 
-static struct file *keep_claimed(struct blob_store *store, const char *part, const char *sum,
-                                 uint64_t size, GError **error)
+static struct file *commit_claimed(struct blob_store *store, const char *temp_path, const char *sum,
+                                   uint64_t size, GError **error)
 {
     g_autofree char *path = blob_store_path(store, sum);
     g_autofree char *data_dir = g_path_get_dirname(store->folder);
-    bool kept = (rename(part, path) == 0 || fail_errno(error, "make", path)) &&
-                new_file_store_folder(store->folder, error) &&
-                new_file_store_folder(data_dir, error);
-    if (!kept) return NULL;
-    struct file *file = note_file(store, sum, size);
+    bool committed = (rename(temp_path, path) == 0 || fail_errno(error, "make", path)) &&
+                     new_file_store_folder(store->folder, error) &&
+                     new_file_store_folder(data_dir, error);
+    if (!committed) return NULL;
+    struct file *file = record_file(store, sum, size);
     file->scrub_ms = clock_boot_ms() + SCRUB_MS;
     return file;
 }
 
-bool blob_store_keep(struct blob_store *store, const char *part, const char *sum, uint64_t size,
-                     GError **error)
+bool blob_store_commit(struct blob_store *store, const char *temp_path, const char *sum,
+                       uint64_t size, GError **error)
 {
     claim(store, sum);
-    struct file *file = keep_claimed(store, part, sum, size, error);
+    struct file *file = commit_claimed(store, temp_path, sum, size, error);
     uint64_t revision = state_revision(shared_state_read(store->plane->state));
     shared_state_done(store->plane->state);
     if (file != NULL) file->asked_index = MAX(file->asked_index, revision);
@@ -248,7 +248,7 @@ bool blob_store_keep(struct blob_store *store, const char *part, const char *sum
     return file != NULL;
 }
 
-static char **sources_of(const struct blob_store *store, const struct blob_copy *copy)
+static char **source_urls(const struct blob_store *store, const struct blob_copy *copy)
 {
     GPtrArray *urls = g_ptr_array_new();
     const struct state *state = shared_state_read(store->plane->state);
@@ -270,23 +270,23 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
 {
     if (!blob_store_reserve(store, copy->sum, copy->size, fault)) return NULL;
     g_autoptr(GError) error = NULL;
-    g_autofree char *part = blob_store_new_part(store);
-    g_auto(GStrv) urls = sources_of(store, copy);
+    g_autofree char *temp_path = blob_store_temp_path(store);
+    g_auto(GStrv) urls = source_urls(store, copy);
     struct download download = {.urls = urls,
                                 .cluster =
                                     &(struct download_credentials){.tls = store->options.tls},
                                 .sum = copy->sum,
-                                .path = part,
+                                .path = temp_path,
                                 .size_max = copy->size,
                                 .limit_ms = LIMIT_FETCH_MS,
                                 .cancelled = &store->closed};
     struct file *file = NULL;
     struct stat status;
     if (download_run(&download, &error) &&
-        (stat(part, &status) == 0 || fail_errno(&error, "read", part)))
-        file = keep_claimed(store, part, copy->sum, (uint64_t)status.st_size, &error);
+        (stat(temp_path, &status) == 0 || fail_errno(&error, "read", temp_path)))
+        file = commit_claimed(store, temp_path, copy->sum, (uint64_t)status.st_size, &error);
     if (file == NULL) {
-        unlink(part);
+        unlink(temp_path);
         fault_set(fault, error_is(error, ERROR_INVALID) ? FAULT_NOT_FOUND : FAULT_UNAVAILABLE, "",
                   "server %" G_GUINT64_FORMAT " cannot get the blob %.12s from another: %s",
                   store->options.server_id, copy->sum, error->message);
@@ -295,12 +295,12 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
     return file;
 }
 
-bool blob_store_obtain(struct blob_store *store, const struct blob_copy *copy, struct fault *fault)
+bool blob_store_fetch(struct blob_store *store, const struct blob_copy *copy, struct fault *fault)
 {
     claim(store, copy->sum);
     struct file *file =
         !blob_store_is_damaged(store, copy->sum) && is_on_disk(store, copy->sum, copy->size)
-            ? note_file(store, copy->sum, copy->size)
+            ? record_file(store, copy->sum, copy->size)
             : copy_claimed(store, copy, fault);
     if (file != NULL) file->asked_index = MAX(file->asked_index, copy->asked_index);
     bool good = file != NULL && (file->size == copy->size ||
@@ -321,7 +321,7 @@ static void scrub(struct blob_store *store, const char *sum, struct file *file)
     bool untried = found == NULL && error_is(error, ERROR_NO_DESCRIPTORS);
     file->scrub_ms = clock_boot_ms() + (good ? SCRUB_MS : SCRUB_AGAIN_MS);
     if (good) {
-        note_file(store, sum, summed_file_size(found));
+        record_file(store, sum, summed_file_size(found));
     } else if (!untried && !file->damaged) {
         file->damaged = true;
         g_warning("the file of the blob %s is damaged, and is copied again: %s", sum,
@@ -330,7 +330,7 @@ static void scrub(struct blob_store *store, const char *sum, struct file *file)
     summed_file_close(found);
 }
 
-static bool is_gone(const struct blob_store *store, const char *sum)
+static bool is_missing(const struct blob_store *store, const char *sum)
 {
     g_autofree char *path = blob_store_path(store, sum);
     return access(path, F_OK) != 0 && errno == ENOENT;
@@ -338,7 +338,8 @@ static bool is_gone(const struct blob_store *store, const char *sum)
 
 /* After a removal the state refuses every push of a new blob that began before it (check_put_blob),
  * so none relies on the file any more. */
-static bool is_to_go(struct blob_store *store, const char *sum, struct file *file, bool *may_scrub)
+static bool should_delete(struct blob_store *store, const char *sum, struct file *file,
+                          bool *may_scrub)
 {
     const struct state *state = shared_state_read(store->plane->state);
     bool known = state_blob(state, sum) != NULL;
@@ -348,9 +349,9 @@ static bool is_to_go(struct blob_store *store, const char *sum, struct file *fil
     uint64_t now_ms = clock_boot_ms();
     if (!known)
         return (file->asked_index != 0 && removed_index > file->asked_index) ||
-               now_ms > file->asked_ms + ORPHAN_MS;
+               now_ms > file->requested_ms + ORPHAN_MS;
     if (!is_on_disk(store, sum, file->size)) {
-        if (is_gone(store, sum)) return true;
+        if (is_missing(store, sum)) return true;
         if (!file->damaged) file->scrub_ms = now_ms;
     }
     if (*may_scrub && now_ms >= file->scrub_ms) {
@@ -376,12 +377,12 @@ void blob_store_sweep(struct blob_store *store)
     for (guint i = 0; i < sums->len; i++) {
         const char *sum = sums->pdata[i];
         struct file *file = claim(store, sum);
-        if (is_to_go(store, sum, file, &may_scrub)) delete_file(store, sum, file);
+        if (should_delete(store, sum, file, &may_scrub)) delete_file(store, sum, file);
         unclaim(store, sum);
     }
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ opening and closing */
 
 static void run_task(void *item, void *data)
 {
@@ -420,7 +421,7 @@ struct blob_store *blob_store_open(const struct blob_store_options *options,
         struct stat status;
         if (g_str_has_suffix(name, ".part")) unlink(path);
         else if (sha256_is_valid(name) && stat(path, &status) == 0)
-            note_file(store, name, (uint64_t)status.st_size);
+            record_file(store, name, (uint64_t)status.st_size);
     }
     return store;
 }

@@ -57,7 +57,7 @@ static bool copy(struct blob_upkeep *upkeep, const Brood__Blob *blob, uint64_t l
 {
     struct blob_copy wanted = {blob->sha256, blob->size_bytes, leader_id, blob->modify_index};
     struct fault fault;
-    if (blob_store_obtain(upkeep->store, &wanted, &fault)) return true;
+    if (blob_store_fetch(upkeep->store, &wanted, &fault)) return true;
     if (upkeep->missing == 0) g_message("%s", fault.detail);
     return false;
 }
@@ -80,19 +80,19 @@ static GHashTable *unused_new(void)
     return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
 }
 
-static void do_round(struct blob_upkeep *upkeep, const struct server_status *status)
+static void run_round(struct blob_upkeep *upkeep, const struct server_status *status)
 {
     bool copies = clock_boot_ms() >= upkeep->retry_ms;
     unsigned missing = 0;
     g_autoptr(GHashTable) before = upkeep->unused;
     upkeep->unused = unused_new();
-    blob_store_gives_way(
+    blob_store_should_throttle(
         upkeep->store); /* so that the next transfer is judged by recent commands */
     blob_store_sweep(upkeep->store);
     for (Brood__Blob *blob = NULL; next_blob(upkeep, &blob);)
         /* Not during a push, which would have to begin again: see check_put_blob. */
         if (has_expired(upkeep, before, blob) && status->leads &&
-            !blob_store_is_busy(upkeep->store, BLOB_COPY))
+            !blob_store_has_transfers(upkeep->store, BLOB_COPY))
             propose_removal(upkeep, blob);
         else if (!blob_store_has(upkeep->store, blob->sha256))
             missing += !copies || !copy(upkeep, blob, status->leader_id);
@@ -108,7 +108,7 @@ static void *run(void *data)
         server_status_get(upkeep->plane->status, &status);
         bool follows = status.leader_id != 0 && status.leader_id != status.id &&
                        status.last_contact_ms < CONTACT_MS;
-        if (!status.failed && (status.leads || follows)) do_round(upkeep, &status);
+        if (!status.failed && (status.leads || follows)) run_round(upkeep, &status);
     }
     return NULL;
 }

@@ -10,10 +10,10 @@
 
 #define TERM_HEADER "X-Brood-Term" /* in which the receiver was known to lead */
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
-#define LEADER_LOOK_MS 20 /* at most; more often at first, since most elections are short */
+#define LEADER_POLL_MS 20 /* at most; more often at first, since most elections are short */
 #define FORWARD_MS 15000  /* besides what the request itself may wait for */
 
-/* The answer's headers, as they come. */
+/* The response's headers, as they come. */
 struct forwarded {
     GPtrArray *headers; /* "Name: value" */
     uint64_t leader_id; /* to whom it was sent */
@@ -22,7 +22,7 @@ struct forwarded {
 static const char *const request_headers[] = {
     "Accept", "Content-Type", "If-Match", "If-None-Match", "Idempotency-Key", "Authorization",
 };
-static const char *const answer_headers[] = {
+static const char *const response_headers[] = {
     "Content-Type",   "ETag",
     "Cache-Control",  "Retry-After",
     "Allow",          "X-Brood-Index",
@@ -30,12 +30,12 @@ static const char *const answer_headers[] = {
     "X-Request-Id",   "WWW-Authenticate",
 };
 
-static bool is_passed_on(const char *line)
+static bool is_relayed(const char *line)
 {
     size_t size = strcspn(line, ":");
-    for (size_t i = 0; i < G_N_ELEMENTS(answer_headers); i++) {
-        if (strlen(answer_headers[i]) == size &&
-            g_ascii_strncasecmp(line, answer_headers[i], size) == 0) {
+    for (size_t i = 0; i < G_N_ELEMENTS(response_headers); i++) {
+        if (strlen(response_headers[i]) == size &&
+            g_ascii_strncasecmp(line, response_headers[i], size) == 0) {
             return true;
         }
     }
@@ -45,15 +45,15 @@ static bool is_passed_on(const char *line)
 static void on_header(const char *line, void *data)
 {
     struct forwarded *forwarded = ((struct request *)data)->data;
-    if (forwarded != NULL && strchr(line, ':') != NULL && is_passed_on(line))
+    if (forwarded != NULL && strchr(line, ':') != NULL && is_relayed(line))
         g_ptr_array_add(forwarded->headers, g_strdup(line));
 }
 
-static void pass_on(struct request *request, const struct call_response *answer)
+static void relay_response(struct request *request, const struct call_response *received)
 {
     struct forwarded *forwarded = request->data;
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer(answer->size, (void *)answer->body, MHD_RESPMEM_MUST_COPY);
+    struct MHD_Response *response = MHD_create_response_from_buffer(
+        received->size, (void *)received->body, MHD_RESPMEM_MUST_COPY);
 
     for (guint i = 0; i < forwarded->headers->len; i++) {
         char *name = forwarded->headers->pdata[i];
@@ -62,7 +62,7 @@ static void pass_on(struct request *request, const struct call_response *answer)
         g_strstrip(value);
         MHD_add_response_header(response, name, *value == '\0' ? " " : value);
     }
-    request_answer(request, answer->status, response);
+    request_respond(request, received->status, response);
 }
 
 static void free_forwarded(void *data)
@@ -72,7 +72,7 @@ static void free_forwarded(void *data)
     g_free(forwarded);
 }
 
-static void look_for_leader(struct request *request, enum wake_reason reason)
+static void poll_leader(struct request *request, enum wake_reason reason)
 {
     (void)reason; /* it polls */
     request_dispatch(request);
@@ -90,8 +90,8 @@ static bool wait_for_leader(struct request *request)
     request_clear_data(request);
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
     uint64_t waited_ms = now_ms + LEADER_MS - request->leader_by_ms;
-    request->waiter.deadline_ms = now_ms + CLAMP(waited_ms / 8, 1, LEADER_LOOK_MS);
-    request_wait(request, look_for_leader);
+    request->waiter.deadline_ms = now_ms + CLAMP(waited_ms / 8, 1, LEADER_POLL_MS);
+    request_wait(request, poll_leader);
     return true;
 }
 
@@ -101,39 +101,39 @@ static bool is_repeatable(const struct request *request)
     return request->method == HTTP_GET || request->route->receive != NULL;
 }
 
-static void forward_done(struct call_response *answer, void *data)
+static void forward_done(struct call_response *received, void *data)
 {
     struct request *request = data;
 
     if (request->call == NULL) return; /* the request has ended before */
     request->call = NULL;
-    switch (answer->outcome) {
+    switch (received->outcome) {
     case CLIENT_RESPONDED:
         /* With no_leader the receiver has done nothing, so any request may be repeated. */
-        if (call_failed_with(answer, FAULT_NO_LEADER) && wait_for_leader(request)) break;
-        if (request->route->where == HERE_CAUGHT_UP && answer->status == MHD_HTTP_OK) {
+        if (call_failed_with(received, FAULT_NO_LEADER) && wait_for_leader(request)) break;
+        if (request->route->where == HERE_CAUGHT_UP && received->status == MHD_HTTP_OK) {
             /* Only the leader's revision was requested: serve the request here. */
             request_clear_data(request);
-            reading_reach(request, answer->index);
+            reading_reach(request, received->index);
         } else {
-            pass_on(request, answer);
+            relay_response(request, received);
         }
         break;
     case CLIENT_UNREACHABLE:
         if (wait_for_leader(request)) break;
         response_problem(request, FAULT_NO_LEADER, "", "the leader cannot be reached: %s",
-                         answer->error);
+                         received->error);
         break;
     case CLIENT_BROKEN:
     case CLIENT_CANCELLED:
         if (is_repeatable(request)) {
             if (wait_for_leader(request)) break;
             response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not answer: %s",
-                             answer->error);
+                             received->error);
         } else {
             response_problem(request, FAULT_UNKNOWN_OUTCOME, "",
                              "the leader did not answer, so it may or may not have happened: %s",
-                             answer->error);
+                             received->error);
         }
         break;
     }
@@ -197,7 +197,7 @@ static GPtrArray *headers_for_leader(struct request *request)
     return headers;
 }
 
-static void send_on(struct request *request, const char *leader)
+static void send_to_leader(struct request *request, const char *leader)
 {
     struct forwarded *forwarded = g_new0(struct forwarded, 1);
     g_autoptr(GPtrArray) headers = headers_for_leader(request);
@@ -224,8 +224,8 @@ static void send_on(struct request *request, const char *leader)
                               });
 }
 
-bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
-                             void (*done)(struct call_response *response, void *request))
+bool forward_verify_token(struct request *request, uint64_t timeout_ms,
+                          void (*done)(struct call_response *response, void *request))
 {
     const struct server_status *status = http_thread_status(request->thread);
     if (!another_leads(request)) return false;
@@ -270,7 +270,7 @@ static void redirect(struct request *request, const char *leader)
 
     MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, location);
     response_add_headers(request, response);
-    request_answer(request, MHD_HTTP_TEMPORARY_REDIRECT, response);
+    request_respond(request, MHD_HTTP_TEMPORARY_REDIRECT, response);
 }
 
 /* Was it forwarded in another term? TCP keeps what a follower sent to a leader that is cut off, and
@@ -299,7 +299,7 @@ static void forward_to_leader(struct request *request)
     } else if (request->redirect) {
         redirect(request, status->leader_http);
     } else {
-        send_on(request, status->leader_http);
+        send_to_leader(request, status->leader_http);
     }
 }
 

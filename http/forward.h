@@ -14,11 +14,11 @@
  * waits for an election and is then dispatched again. */
 bool forward_unless_leader(struct request *request);
 /* The leader has changed: sends pending reads to the new one. A leader that lost power or is cut
- * off would never answer them, and many of them wait for just that failover. */
+ * off would never respond to them, and many of them wait for just that failover. */
 void forward_on_leader(struct http_thread *thread);
-/* Asks the leader for GET /v1/tokens/self with the request's token, as request->call. False: no
+/* Sends the leader GET /v1/tokens/self with the request's token, as request->call. False: no
  * other server is known to lead. */
-bool forward_ask_about_token(struct request *request, uint64_t timeout_ms,
-                             void (*done)(struct call_response *response, void *request));
+bool forward_verify_token(struct request *request, uint64_t timeout_ms,
+                          void (*done)(struct call_response *response, void *request));
 
 #endif

@@ -25,7 +25,7 @@ struct http_options {
     bool insecure;                         /* by --insecure: an alarm */
     const char *const *hosts;              /* its DNS names, for origin_host_is_known */
     const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */
-    /* What GET /v1/cluster/self answers: JSON text for g_free, called in an HTTP thread. NULL: the
+    /* What GET /v1/cluster/self returns: JSON text for g_free, called in an HTTP thread. NULL: the
      * route is not there. */
     char *(*self_json)(void *data);
     void *self_data;
@@ -46,10 +46,10 @@ struct http_server *http_server_open(const struct http_options *options, struct 
 /* The port that is listened on. */
 unsigned http_server_port(const struct http_server *server);
 /* Ends every request (503 for those that wait) and joins the threads. Operations that are under way
- * are left alone: their outcome goes nowhere. Not from an HTTP thread. Takes NULL. */
+ * are left alone: their outcome goes nowhere. Not from an HTTP thread. Accepts NULL. */
 void http_server_close(struct http_server *server);
 /* After http_server_close, once no operation is under way and the loop calls no more subscribers.
- * Takes NULL. */
+ * Accepts NULL. */
 void http_server_free(struct http_server *server);
 
 #endif

@@ -77,54 +77,55 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
     return groups;
 }
 
-/* What has changed since the waiters were last told. */
-struct news {
+/* What has changed since the waiters were last notified. */
+struct changes {
     GPtrArray *events;
     uint64_t revision, cluster_index, tokens_index;
     bool missed; /* some events have gone from the ring unseen */
 };
 
-/* Takes the next events from the ring; false when there are none. */
-static bool take_news(struct http_thread *thread, struct news *news)
+/* Reads the next events from the ring; false when there are none. */
+static bool read_changes(struct http_thread *thread, struct changes *changes)
 {
     const struct state *state = shared_state_read(thread->plane->state);
     const struct events *ring = state_events(state);
     uint64_t first = events_first_position(ring), end = events_end_position(ring);
 
-    news->revision = state_revision(state);
-    news->tokens_index = state_tokens_index(state);
-    news->cluster_index = state_cluster_index(state);
+    changes->revision = state_revision(state);
+    changes->tokens_index = state_tokens_index(state);
+    changes->cluster_index = state_cluster_index(state);
     /* A snapshot brings another ring, whose positions are its own. */
-    news->missed = thread->events_ring != ring || thread->events_position < first;
+    changes->missed = thread->events_ring != ring || thread->events_position < first;
     thread->events_ring = ring;
-    if (news->missed || waiters_count(thread->waiters) == 0) thread->events_position = end;
-    while (thread->events_position < end && news->events->len < EVENTS_AT_ONCE)
-        g_ptr_array_add(news->events, event_ref(events_at(ring, thread->events_position++)));
+    if (changes->missed || waiters_count(thread->waiters) == 0) thread->events_position = end;
+    while (thread->events_position < end && changes->events->len < EVENTS_AT_ONCE)
+        g_ptr_array_add(changes->events, event_ref(events_at(ring, thread->events_position++)));
     shared_state_done(thread->plane->state);
-    return news->events->len > 0;
+    return changes->events->len > 0;
 }
 
 /* The settings and the leader change without an event. */
 static void wake_cluster(struct http_thread *thread, uint64_t cluster_index, GPtrArray *woken)
 {
     const struct server_status *status = http_thread_status(thread);
-    if (thread->told_cluster_index != cluster_index || thread->told_leader != status->leader_id) {
-        thread->told_cluster_index = cluster_index;
-        thread->told_leader = status->leader_id;
+    if (thread->notified_cluster_index != cluster_index ||
+        thread->notified_leader != status->leader_id) {
+        thread->notified_cluster_index = cluster_index;
+        thread->notified_leader = status->leader_id;
         waiters_wake_kind(thread->waiters, WAITER_CLUSTER, woken);
         forward_on_leader(thread);
     }
 }
 
-static void tell_waiters(struct http_thread *thread)
+static void notify_waiters(struct http_thread *thread)
 {
     g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     g_autoptr(GPtrArray) woken = g_ptr_array_new();
-    struct news news = {.events = events};
+    struct changes changes = {.events = events};
 
     for (bool more = true; more;) {
-        more = take_news(thread, &news);
-        if (news.missed) waiters_wake_all(thread->waiters, woken);
+        more = read_changes(thread, &changes);
+        if (changes.missed) waiters_wake_all(thread->waiters, woken);
         for (guint i = 0; i < events->len; i++) {
             struct child_record *child = NULL;
             g_autoptr(GPtrArray) names = NULL;
@@ -134,11 +135,11 @@ static void tell_waiters(struct http_thread *thread)
         }
         g_ptr_array_set_size(events, 0);
     }
-    wake_cluster(thread, news.cluster_index, woken);
-    waiters_wake_revision(thread->waiters, news.revision, woken);
+    wake_cluster(thread, changes.cluster_index, woken);
+    waiters_wake_revision(thread->waiters, changes.revision, woken);
     wake(woken, WAKE_EVENT);
-    if (thread->told_tokens_index != news.tokens_index) gate_review(thread);
-    thread->told_tokens_index = news.tokens_index;
+    if (thread->notified_tokens_index != changes.tokens_index) gate_review(thread);
+    thread->notified_tokens_index = changes.tokens_index;
     http_thread_arm_waiters(thread);
 }
 
@@ -170,7 +171,7 @@ static void catch_up(struct http_thread *thread)
     g_mutex_unlock(&thread->mutex);
     if (!changed) return;
     thread->status_known = false;
-    tell_waiters(thread);
+    notify_waiters(thread);
 }
 
 static void finish_operations(struct pending_operation *first)
@@ -196,15 +197,15 @@ static void on_async(uv_async_t *async)
     g_mutex_lock(&thread->mutex);
     struct pending_operation *first = thread->done_first;
     thread->done_first = thread->done_last = NULL;
-    bool close_asked = thread->close_asked;
+    bool close_requested = thread->close_requested;
     g_mutex_unlock(&thread->mutex);
 
-    /* Without requests nobody is to be told. `state_changed` then stays set until the next run, so
-     * that further changes do not wake this thread. */
+    /* Without requests nobody needs to be notified. `state_changed` then stays set until the next
+     * run, so that further changes do not wake this thread. */
     if (thread->requests != NULL) catch_up(thread);
     finish_operations(first);
     if (thread->closing) return;
-    if (close_asked) close_thread(thread);
+    if (close_requested) close_thread(thread);
     else http_driver_flush(thread->driver);
 }
 
@@ -230,7 +231,7 @@ const struct server_status *http_thread_status(struct http_thread *thread)
     return &thread->status;
 }
 
-/* ------------------------------------------------------------------ life */
+/* ------------------------------------------------------------------ opening and closing */
 
 /* Per thread. A forwarded request takes two descriptors, and the Raft log must never lack one. */
 static unsigned connections_max(unsigned thread_count)
@@ -257,7 +258,7 @@ static struct http_driver *open_driver(struct http_thread *thread, int listen_fd
         .connection_bytes = CONNECTION_BYTES,
         .tick_ms = TICK_MS,
         .data = thread,
-        .on_request = request_access,
+        .on_request = request_handle,
         .on_completed = request_completed,
         .on_disconnect = request_disconnected,
         .on_tick = on_tick,
@@ -298,8 +299,8 @@ static void client_closed(void *data)
     uv_walk(&thread->loop, close_handle, NULL);
 }
 
-/* In the thread: answers all waiting requests, flushes the answers, and closes the handles so that
- * the loop ends. */
+/* In the thread: responds to all waiting requests, flushes the responses, and closes the handles so
+ * that the loop ends. */
 static void close_thread(struct http_thread *thread)
 {
     thread->closing = true;
@@ -356,7 +357,7 @@ void http_thread_close(struct http_thread *thread)
 {
     if (!thread->started) return;
     g_mutex_lock(&thread->mutex);
-    thread->close_asked = true;
+    thread->close_requested = true;
     uv_async_send(&thread->async);
     g_mutex_unlock(&thread->mutex);
     uv_thread_join(&thread->thread);

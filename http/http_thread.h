@@ -38,15 +38,15 @@ struct http_thread {
     struct client *client;
 
     struct waiters *waiters;
-    uint64_t events_position;         /* in the ring: what waiters have been told */
+    uint64_t events_position;         /* in the ring: up to where waiters have been notified */
     const struct events *events_ring; /* never dereferenced */
-    uint64_t told_cluster_index, told_leader, told_tokens_index;
+    uint64_t notified_cluster_index, notified_leader, notified_tokens_index;
     struct request *requests;                              /* all that exist */
     unsigned open_count, suspended_count, lingering_count; /* of these */
     bool closing;
 
     struct server_status status;
-    uint64_t status_at_ms; /* when it was asked, in the loop's time */
+    uint64_t status_at_ms; /* when it was read, in the loop's time */
     bool status_known;
 
     /* For X-Request-Id. */
@@ -62,7 +62,7 @@ struct http_thread {
 
     GMutex mutex;
     struct pending_operation *done_first, *done_last; /* guarded, as the next three */
-    bool state_changed, close_asked, closed;
+    bool state_changed, close_requested, closed;
 };
 
 /* What http_server_open was given, and the threads. */
@@ -78,7 +78,7 @@ struct http_server {
     struct audit *audit;
 };
 
-/* Takes the listening socket over, also when it fails. */
+/* Takes ownership of the listening socket, also when it fails. */
 bool http_thread_open(struct http_thread *thread, struct http_server *server, unsigned number,
                       int listen_fd, GError **error);
 /* Ends all requests and joins. The struct stays, for operations that come back late. */

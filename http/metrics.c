@@ -33,7 +33,7 @@ void metrics_count(struct metrics *metrics, const struct route *route, unsigned 
     size_t row = route == NULL ? ROUTES_MAX - 1 : (size_t)(route - routes);
     size_t bucket = 0;
 
-    add(&metrics->answers[row][MIN(status / 100, 5)], 1);
+    add(&metrics->responses[row][MIN(status / 100, 5)], 1);
     if (duration_us == UINT64_MAX) return;
     while (bucket < METRICS_BUCKETS && duration_us > bounds_us[bucket])
         bucket++;
@@ -164,7 +164,7 @@ static void append_state(GString *out, struct request *request)
     append_alarms(out, alarms);
 }
 
-/* The leader alone knows who answers. */
+/* The leader alone knows which servers respond. */
 static void append_servers(GString *out, struct request *request)
 {
     struct server_peer peers[PEERS_MAX];
@@ -265,12 +265,12 @@ static uint64_t sum(const struct http_server *server, size_t offset)
     return total;
 }
 
-static void append_answers(GString *out, const struct http_server *server)
+static void append_responses(GString *out, const struct http_server *server)
 {
     append_head(out, "brood_http_requests_total", "counter", "Requests answered.");
     for (size_t row = 0; row < ROUTES_MAX; row++) {
         for (size_t class = 1; class < 6; class ++) {
-            uint64_t count = sum(server, offsetof(struct metrics, answers) +
+            uint64_t count = sum(server, offsetof(struct metrics, responses) +
                                              (row * 6 + class) * sizeof(uint64_t));
             if (count == 0) continue;
             g_string_append_printf(
@@ -382,7 +382,7 @@ void metrics_get(struct request *request)
     append_raft(out, status);
     append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
                  proposals_waiting(request->thread->plane->proposals));
-    append_answers(out, request->thread->server);
+    append_responses(out, request->thread->server);
     append_audit(out, request->thread->server->audit);
     append_durations(out, request->thread->server);
     size_t size = out->len;

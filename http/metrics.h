@@ -8,7 +8,7 @@
 #define METRICS_BUCKETS 12
 
 struct metrics {
-    uint64_t answers[ROUTES_MAX][6]; /* by route and by status class, 1xx … 5xx */
+    uint64_t responses[ROUTES_MAX][6]; /* by route and by status class, 1xx … 5xx */
     uint64_t durations[METRICS_BUCKETS + 1];
     uint64_t duration_sum_us;
     uint64_t waiting; /* requests that wait at this moment: blocking queries, operations, streams */

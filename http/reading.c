@@ -30,8 +30,9 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
 
 /* ------------------------------------------------------------------ blocking queries */
 
-/* Adds up to 1/16, so that clients that asked together do not all ask again together. Within that,
- * long waits end on a grid: libmicrohttpd walks all suspended connections whenever one is resumed.
+/* Adds up to 1/16, so that clients that began together do not all repeat their requests together.
+ * Within that, long waits end on a grid: libmicrohttpd walks all suspended connections whenever one
+ * is resumed.
  */
 static uint64_t deadline_ms_of(struct request *request)
 {
@@ -67,7 +68,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     uint64_t end = events_end_position(ring);
 
     if (index >= state_revision(state)) return false;
-    switch (interest->kind) { /* some answers are known without looking at events */
+    switch (interest->kind) { /* some responses are known without looking at events */
     case WAITER_ASSIGNMENTS: return state_node_wanted_index(state, interest->name) > index;
     case WAITER_CHILD: {
         const struct child_record *child = state_child(state, interest->name);
@@ -192,10 +193,10 @@ static void block(struct request *request)
 
 /* ------------------------------------------------------------------ at least a revision */
 
-static void look_for_revision(struct request *request);
+static void check_revision(struct request *request);
 
 /* The wake-up may be spurious here too. */
-static void look_again(struct request *request, enum wake_reason reason)
+static void on_revision_wake(struct request *request, enum wake_reason reason)
 {
     if (reason == WAKE_TIME) {
         response_problem(request, FAULT_TIMEOUT, "/min_index",
@@ -203,11 +204,11 @@ static void look_again(struct request *request, enum wake_reason reason)
                          request->min_index);
         return;
     }
-    look_for_revision(request);
+    check_revision(request);
 }
 
 /* Until waiter.deadline_ms. */
-static void look_for_revision(struct request *request)
+static void check_revision(struct request *request)
 {
     if (request->min_index == 0 || request_revision(request) >= request->min_index) {
         block(request);
@@ -215,7 +216,7 @@ static void look_for_revision(struct request *request)
     }
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_REVISION, .state = -1};
     request->waiter.after = request->min_index;
-    request_wait(request, look_again);
+    request_wait(request, on_revision_wake);
 }
 
 /* An agent learns of a recovery from its session instead. */
@@ -230,7 +231,7 @@ static void wait_for_revision(struct request *request)
 {
     if (refuses_lost(request)) return;
     request->waiter.deadline_ms = http_thread_now_ms(request->thread) + request->wait_ms;
-    look_for_revision(request);
+    check_revision(request);
 }
 
 /* ------------------------------------------------------------------ whose state */
@@ -249,7 +250,7 @@ static void follower_barrier_passed(struct request *request, struct operation *o
 }
 
 /* What may wait for a change goes to the leader: this server could be cut off meanwhile. */
-static bool follower_may_answer(struct request *request)
+static bool follower_may_respond(struct request *request)
 {
     const struct server_status *status = http_thread_status(request->thread);
     return !status->leads && !status->failed && status->leader_id != 0 &&
@@ -304,7 +305,7 @@ void reading_begin(struct request *request)
         return;
     }
     if (request->route->where == HERE) request->stale = true;
-    if (request->consistent && !request->stale && follower_may_answer(request)) {
+    if (request->consistent && !request->stale && follower_may_respond(request)) {
         request_barrier(request, follower_barrier_passed);
         return;
     }
@@ -377,7 +378,7 @@ void list_clear(struct list *list)
     *list = (struct list){.text = NULL};
 }
 
-void list_answer(struct list *list)
+void list_respond(struct list *list)
 {
     GString *text = list->text;
 

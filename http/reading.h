@@ -6,8 +6,8 @@
 #include "http/request.h"
 #include "raft_fsm/state.h"
 
-/* Waits as the parameters ask, then calls the route's handler; or forwards the read; or answers
- * with a problem. */
+/* Waits as the parameters require, then calls the route's handler; or forwards the read; or
+ * responds with a problem. */
 void reading_begin(struct request *request);
 /* Calls `then` after `pause_ms`; sooner if the client goes, or events are missed. */
 void reading_pause(struct request *request, uint64_t pause_ms,
@@ -15,8 +15,8 @@ void reading_pause(struct request *request, uint64_t pause_ms,
 /* Calls its handler once this server has reached a revision, which the leader has named. */
 void reading_reach(struct request *request, uint64_t revision);
 
-/* Was this index lost in a recovery (raft_fsm/era.h)? If so, answers 409 `conflict`: the client
- * must start over. `field` names the parameter. */
+/* Was this index lost in a recovery (raft_fsm/era.h)? If so, responds with 409 `conflict`: the
+ * client must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
 
 /* ---- lists: {"items":[…],"next_cursor":…}, written item by item, since most items are cached text
@@ -32,7 +32,7 @@ struct list {
 };
 /* Begins a list that always fits one page. The names of its items may be NULL. */
 void list_init(struct list *list, struct request *request);
-/* Begins a page. Reads ?limit and ?cursor; false after answering with a problem. */
+/* Begins a page. Reads ?limit and ?cursor; false after responding with a problem. */
 bool list_open(struct list *list, struct request *request);
 /* Puts the items under `key` instead of "items", after a member "name". Before the first item. */
 void list_set_key(struct list *list, const char *key, const char *name);
@@ -41,11 +41,11 @@ bool list_has_room(struct list *list);
 /* Adds the JSON text of the item called `name`. */
 void list_add(struct list *list, const char *name, const char *text, size_t size);
 void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);
-/* Answers, and clears the list. */
-void list_answer(struct list *list);
+/* Responds, and clears the list. */
+void list_respond(struct list *list);
 void list_clear(struct list *list);
 
-/* Calls `then` if the cluster has reached `index`; otherwise answers 409 `ahead`, because the
+/* Calls `then` if the cluster has reached `index`; otherwise responds with 409 `ahead`, because the
  * client would wait for ever. A leader decides after a barrier; a follower may just be behind, so
  * it waits a little. `field` names the parameter. */
 void reading_check_index(struct request *request, uint64_t index, const char *field,

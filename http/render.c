@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct child_view child_view_take(const struct state *state, const struct child_record *child)
+struct child_view child_view_acquire(const struct state *state, const struct child_record *child)
 {
     if (child == NULL) return (struct child_view){NULL, NULL};
     const struct node_record *node = child->node == NULL ? NULL : state_node(state, child->node);
@@ -31,7 +31,7 @@ GArray *child_views_new(void)
 
 /* The JSON cached in a record, in one allocation that is freed with it. It includes the node's
  * address and containment, which can change without the child: `stamp` detects that. */
-struct kept {
+struct cached {
     size_t size;
     uint64_t stamp;
     char text[];
@@ -49,21 +49,21 @@ static uint64_t node_stamp(const struct node_record *node)
 typedef char *(*renderer)(const struct child_record *child, const struct node_record *node,
                           size_t *size);
 
-static const char *render_kept(char *const *slot, const struct child_record *child,
-                               const struct node_record *node, renderer render, size_t *size,
-                               bool *kept)
+static const char *render_cached(char *const *slot, const struct child_record *child,
+                                 const struct node_record *node, renderer render, size_t *size,
+                                 bool *cached)
 {
     char **place = (char **)slot; /* the record is immutable except for this cache */
-    const struct kept *known = (const void *)g_atomic_pointer_get(place);
-    struct kept *next = NULL;
+    const struct cached *known = (const void *)g_atomic_pointer_get(place);
+    struct cached *next = NULL;
 
-    *kept = true;
+    *cached = true;
     if (known != NULL && known->stamp == node_stamp(node)) {
         *size = known->size;
         return known->text;
     }
     char *text = render(child, node, size);
-    *kept = false;
+    *cached = false;
     if (known != NULL) return text; /* others may be reading what is kept */
     next = g_malloc(sizeof *next + *size + 1);
     next->size = *size;
@@ -74,7 +74,7 @@ static const char *render_kept(char *const *slot, const struct child_record *chi
         return text;
     }
     g_free(text);
-    *kept = true;
+    *cached = true;
     return next->text;
 }
 
@@ -249,20 +249,20 @@ char *render_external_name(const struct name_record *record, size_t *size)
 }
 
 const char *render_child(const struct child_record *child, const struct node_record *node,
-                         size_t *size, bool *kept)
+                         size_t *size, bool *cached)
 {
-    return render_kept(&child->rendered_child, child, node, render_child_text, size, kept);
+    return render_cached(&child->rendered_child, child, node, render_child_text, size, cached);
 }
 
 const char *render_name(const struct child_record *child, const struct node_record *node,
-                        size_t *size, bool *kept)
+                        size_t *size, bool *cached)
 {
-    return render_kept(&child->rendered_name, child, node, render_name_text, size, kept);
+    return render_cached(&child->rendered_name, child, node, render_name_text, size, cached);
 }
 
 /* ------------------------------------------------------------------ the others */
 
-char *render_node(const struct node_record *node, const char *state_name, const char *trouble,
+char *render_node(const struct node_record *node, const char *state_name, const char *stall,
                   size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size)
 {
     Brood__Node message = BROOD__NODE__INIT;
@@ -272,7 +272,7 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     message.state = (char *)state_name;
     bool aside = node->aside_reason != NULL;
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
-    if (trouble != NULL && message.reason[0] == '\0') message.reason = (char *)trouble;
+    if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
     message.has_eligible = message.has_set_aside = message.has_penalty = true;
     message.eligible = node->eligible && !aside && !node->draining;
     message.set_aside = aside;

@@ -11,15 +11,15 @@ struct child_view {
     struct node_record *node; /* NULL: it has none */
 };
 /* With the read lock held. A NULL child gives an empty view. */
-struct child_view child_view_take(const struct state *state, const struct child_record *child);
+struct child_view child_view_acquire(const struct state *state, const struct child_record *child);
 void child_view_clear(struct child_view *view);
 /* An empty array of views, which clears them when they are removed. */
 GArray *child_views_new(void);
 
-/* With `*kept` the text is cached in the record and lives as long as that; otherwise the caller
+/* With `*cached` the text is cached in the record and lives as long as that; otherwise the caller
  * frees it with g_free. `node` is the child's, or NULL. */
 typedef const char *child_renderer(const struct child_record *child, const struct node_record *node,
-                                   size_t *size, bool *kept);
+                                   size_t *size, bool *cached);
 child_renderer render_child, render_name;
 /* New text, for g_free. For lists, which would otherwise leave a kilobyte cached in every record.
  */
@@ -29,9 +29,9 @@ char *render_name_text(const struct child_record *child, const struct node_recor
                        size_t *size);
 char *render_external_name(const struct name_record *record, size_t *size);
 
-/* `state_name` as of state_node_state_name; `trouble` is the reason where the state has none, or
+/* `state_name` as of state_node_state_name; `stall` is the reason where the state has none, or
  * NULL; `lease_remaining_ms` -1: not known; `penalty` of all its children together. */
-char *render_node(const struct node_record *node, const char *state_name, const char *trouble,
+char *render_node(const struct node_record *node, const char *state_name, const char *stall,
                   size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size);
 /* With the read lock held, because `counts` points into the state. */
 char *render_supervisor(const struct supervisor_record *supervisor,

@@ -13,7 +13,7 @@
 
 #include <string.h>
 
-/* A body that is too large is read to its end and dropped, so that the client hears the answer
+/* A body that is too large is read to its end and dropped, so that the client receives the response
  * rather than a reset; but not for ever. */
 #define BODY_DROPPED_MAX ((size_t)32 * 1024 * 1024)
 
@@ -84,7 +84,7 @@ static void set_id(struct request *request)
     *out = '\0';
 }
 
-/* The default type of curl -d, taken as JSON for convenience. A cross-site form cannot exploit
+/* The default type of curl -d, treated as JSON for convenience. A cross-site form cannot exploit
  * that: its Origin is refused. */
 #define CURL_DEFAULT_TYPE "application/x-www-form-urlencoded"
 
@@ -169,7 +169,7 @@ static void open_sink(struct request *request)
 
 /* ------------------------------------------------------------------ body and handler */
 
-static void take_body(struct request *request, const char *bytes, size_t size)
+static void receive_body(struct request *request, const char *bytes, size_t size)
 {
     struct fault fault = {.code = FAULT_NONE};
 
@@ -191,7 +191,7 @@ static void take_body(struct request *request, const char *bytes, size_t size)
     g_string_append_len(request->body, bytes, (gssize)size);
 }
 
-static bool take_idempotency_key(struct request *request, struct fault *fault)
+static bool read_idempotency_key(struct request *request, struct fault *fault)
 {
     const char *key =
         request->method == HTTP_POST ? request_header(request, "Idempotency-Key") : NULL;
@@ -210,13 +210,13 @@ static bool take_idempotency_key(struct request *request, struct fault *fault)
     return true;
 }
 
-/* False after answering with a problem. */
+/* False after responding with a problem. */
 static bool admit_write(struct request *request)
 {
     /* The key comes first: a client that is still connected after `taken_revision` was read has not
      * repeated the request at any earlier revision. */
     struct fault fault = {.code = FAULT_NONE};
-    if (!take_idempotency_key(request, &fault)) return response_fault(request, &fault);
+    if (!read_idempotency_key(request, &fault)) return response_fault(request, &fault);
     if (!connections_is_disconnected(request->connection)) return true;
     /* This server or the network may have stalled for so long that the client gave up, repeated the
      * write elsewhere, and has undone it since. */
@@ -246,7 +246,7 @@ void request_dispatch(struct request *request)
 
 static enum MHD_Result queue(struct request *request)
 {
-    if (request->head && request->answered_with_stream) response_leave_stream_out(request);
+    if (request->head && request->streaming) response_omit_stream(request);
     enum MHD_Result queued =
         MHD_queue_response(request->connection, request->status, request->response);
     MHD_destroy_response(request->response);
@@ -279,7 +279,7 @@ static bool may_linger(const struct request *request)
            http_thread_now_ms(request->thread) < request->pending->linger_until_ms;
 }
 
-enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, const char *url,
+enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, const char *url,
                                const char *method, const char *version, const char *upload,
                                size_t *upload_size, void **state)
 {
@@ -295,9 +295,9 @@ enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, con
         return refuse_at_once(request) ? queue(request) : MHD_YES;
     }
     if (request->sink != NULL && !request->begun && request->thread->closing)
-        return MHD_NO; /* no answer can be sent in the middle of a body */
+        return MHD_NO; /* no response can be sent in the middle of a body */
     if (*upload_size > 0) {
-        take_body(request, upload, *upload_size);
+        receive_body(request, upload, *upload_size);
         *upload_size = 0;
         return request->body_dropped > BODY_DROPPED_MAX ? MHD_NO : MHD_YES;
     }
@@ -422,12 +422,12 @@ uint64_t request_revision(struct request *request)
     return revision;
 }
 
-/* ------------------------------------------------------------------ answering */
+/* ------------------------------------------------------------------ responding */
 
-void request_answer(struct request *request, unsigned status, struct MHD_Response *response)
+void request_respond(struct request *request, unsigned status, struct MHD_Response *response)
 {
     g_assert(request->response == NULL);
-    if (request->caller.denial != NULL && !request->answered_with_stream) {
+    if (request->caller.denial != NULL && !request->streaming) {
         g_autofree struct fault *denial = g_steal_pointer(&request->caller.denial);
         MHD_destroy_response(response);
         request->caller.admitted = false;
@@ -511,11 +511,11 @@ void request_barrier(struct request *request, operation_finished finished)
     proposals_barrier(request->thread->plane->proposals, operation);
 }
 
-void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
+void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *renewal,
                    operation_finished finished)
 {
     proposals_renew(request->thread->plane->proposals, request_start_operation(request, finished),
-                    node, asked);
+                    node, renewal);
 }
 
 /* ------------------------------------------------------------------ writes */
@@ -582,7 +582,7 @@ static void on_applied(struct request *request, struct operation *operation)
     finish_write(request, &operation->result);
 }
 
-/* False after answering with a problem. */
+/* False after responding with a problem. */
 static bool may_write(struct request *request, const Brood__Command *command)
 {
     struct fault fault;
@@ -625,7 +625,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     command = &own;
     command->caller = &caller;
     if (!may_write(request, command)) return;
-    /* Each token has its own keys: it can neither take another's, nor be given its answer. */
+    /* Each token has its own keys: it can neither take another's, nor be given its response. */
     g_autofree char *key = caller.token != NULL && request->idempotency_key != NULL
                                ? g_strconcat(caller.token, "/", request->idempotency_key, NULL)
                                : g_strdup(request->idempotency_key);
@@ -672,7 +672,7 @@ void request_abort(struct request *request)
     bool unknown = begun && request->begun && request->method != HTTP_GET;
 
     request_stop_waiting(request);
-    if (request->answered_with_stream) {
+    if (request->streaming) {
         request_resume(request);
     } else if (request->suspended && request->response == NULL) {
         response_problem(request, unknown ? FAULT_UNKNOWN_OUTCOME : FAULT_UNAVAILABLE, "",
@@ -688,8 +688,8 @@ bool request_disconnected(void *data)
     if (!request->suspended) return true;
     /* A stream or a proxied request ends. A blocking query gets the current state, because the
      * client may only have half-closed. A pending operation finishes by itself. */
-    request->client_gone = true;
-    if (request->answered_with_stream) {
+    request->disconnected = true;
+    if (request->streaming) {
         request_resume(request);
     } else if ((request->call != NULL && (request->endless || request->method == HTTP_GET)) ||
                request->cancel != NULL) {

@@ -1,7 +1,7 @@
 /* request.h — one HTTP request from its first line to its last byte. HTTP thread only.
  *
- * A handler answers at once (response.h), or starts something that will; the connection is
- * suspended meanwhile and holds no thread. Exactly one answer is given. */
+ * A handler responds at once (response.h), or starts something that will; the connection is
+ * suspended meanwhile and holds no thread. Exactly one response is given. */
 #ifndef BROOD_HTTP_REQUEST_H
 #define BROOD_HTTP_REQUEST_H
 
@@ -39,8 +39,8 @@ struct request {
     const char *arguments[TARGET_ARGUMENTS]; /* the path segments at the pattern's braces */
     GString *body;                           /* NULL: none */
     size_t body_max, body_dropped;
-    /* Takes the body in place of `body`, and may suspend the request. Its last call has size 0, and
-     * leads to an answer or to request_dispatch. */
+    /* Receives the body in place of `body`, and may suspend the request. Its last call has size 0,
+     * and leads to a response or to request_dispatch. */
     void (*sink)(struct request *request, const char *bytes, size_t size);
     uint64_t stored_bytes; /* of the body, which the sink has put on this server's disk */
     char id[72];           /* X-Request-Id */
@@ -60,28 +60,28 @@ struct request {
     const char *idempotency_key; /* of a POST; NULL: none */
     uint64_t taken_revision;     /* with a key: the revision at which it first arrived */
 
-    /* What the answer says. */
+    /* The response. */
     uint64_t shown_index; /* X-Brood-Index; 0: as the thread knows it */
     uint64_t etag;        /* modify index; 0: none */
     struct MHD_Response *response;
     unsigned status;
-    bool answered_with_stream;
+    bool streaming;
 
     /* Progress. */
     bool examined;  /* it has passed the gate, or was refused */
-    bool refused;   /* the answer is a refusal that waits for the rest of the body */
+    bool refused;   /* the response is a refusal that waits for the rest of the body */
     bool begun;     /* the body is complete, the handler has been called */
     bool suspended; /* it waits for request_resume */
-    bool lingers;   /* but libmicrohttpd has not been told, and keeps calling */
+    bool lingers;   /* but libmicrohttpd does not know, and keeps calling */
     bool waited;
-    bool endless;     /* `call` may never end by itself */
-    bool client_gone; /* a stream ends when its content reader is called next */
+    bool endless;      /* `call` may never end by itself */
+    bool disconnected; /* a stream ends when its content reader is called next */
     struct waiter waiter;
     void (*woken)(struct request *request, enum wake_reason reason);
     struct pending_operation *pending;
     write_done written;
     struct client_call *call;                /* a forwarded request, or a proxied stream */
-    void (*cancel)(struct request *request); /* ends any other wait, without answering */
+    void (*cancel)(struct request *request); /* ends any other wait, without responding */
 
     /* For the handler. */
     uint64_t number;
@@ -95,7 +95,7 @@ struct request {
 
 /* The driver's callbacks (http/serve/driver.h); `cls` is the thread, `data` the request. */
 void *request_open(void *cls, const char *uri, struct MHD_Connection *connection);
-enum MHD_Result request_access(void *cls, struct MHD_Connection *connection, const char *url,
+enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, const char *url,
                                const char *method, const char *version, const char *upload,
                                size_t *upload_size, void **state);
 void request_completed(void *cls, struct MHD_Connection *connection, void **state,
@@ -109,7 +109,7 @@ void request_dispatch(struct request *request);
 const char *request_header(const struct request *request, const char *name);
 const char *request_parameter(const struct request *request, const char *name);
 
-/* As target_flag and target_number; false after answering with a problem. */
+/* As target_flag and target_number; false after responding with a problem. */
 bool request_flag(struct request *request, const char *name, bool *value);
 bool request_number(struct request *request, const char *name, uint64_t min, uint64_t max,
                     uint64_t *value);
@@ -120,14 +120,14 @@ void request_clear_data(struct request *request);
 /* Replaces arguments[0] with a copy of `name`, for a request whose body names its subject. Once. */
 void request_set_name(struct request *request, const char *name);
 
-/* Reads the body as a message of `type`; no body is taken as {}. NULL after answering with a
+/* Reads the body as a message of `type`; no body is treated as {}. NULL after responding with a
  * problem. The caller frees it with message_free. */
 void *request_decode(struct request *request, const ProtobufCMessageDescriptor *type);
 
 /* The same for what another part of brood sends: see json_decode_tolerant. */
 void *request_decode_tolerant(struct request *request, const ProtobufCMessageDescriptor *type);
 
-/* The body as a tree for cJSON_Delete; a missing body is an error. NULL after answering with a
+/* The body as a tree for cJSON_Delete; a missing body is an error. NULL after responding with a
  * problem. */
 cJSON *request_parse_body(struct request *request);
 /* The same, without keeping the tree. */
@@ -136,10 +136,10 @@ bool request_check_json(struct request *request);
 /* Since its first line was read. */
 uint64_t request_age_ms(const struct request *request);
 
-/* For what takes no body: nothing, or {}. False after answering with a problem. */
+/* For what takes no body: nothing, or {}. False after responding with a problem. */
 bool request_check_empty(struct request *request);
 
-/* The state for reading; notes its revision as what the answer shows. */
+/* The state for reading; notes its revision as what the response shows. */
 const struct state *request_read_lock(struct request *request);
 void request_read_unlock(struct request *request);
 /* Takes the read lock just to read the revision. */
@@ -149,22 +149,22 @@ uint64_t request_revision(struct request *request);
 void request_wait(struct request *request,
                   void (*woken)(struct request *request, enum wake_reason reason));
 
-/* Asks the control plane for a barrier or a lease. `finished` is called in this thread, and the
- * operation is cleared when it returns. */
+/* Requests a barrier or a lease from the control plane. `finished` is called in this thread, and
+ * the operation is cleared when it returns. */
 typedef void (*operation_finished)(struct request *request, struct operation *operation);
 void request_barrier(struct request *request, operation_finished finished);
-void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *asked,
+void request_renew(struct request *request, const char *node, const Brood__LeaseRequest *renewal,
                    operation_finished finished);
 
 /* The same for work of any other thread, which ends it by calling the operation's `done`. */
 struct operation *request_start_operation(struct request *request, operation_finished finished);
 
 /* Reads If-Match and If-None-Match: sets `*condition` to `storage`, or to NULL if there is neither.
- * The state machine evaluates it. False after answering with a problem. */
+ * The state machine evaluates it. False after responding with a problem. */
 bool request_condition(struct request *request, Brood__Condition *storage,
                        Brood__Condition **condition);
 /* Proposes the command, which stays the caller's, with the request's Idempotency-Key; with ?dry_run
- * only tries it. Then answers a refusal, or calls `done`, which borrows the result. */
+ * only tries it. Then responds with a refusal, or calls `done`, which borrows the result. */
 void request_write(struct request *request, Brood__Command *command, write_done done);
 /* A command on the stack that borrows its one member: COMMAND(PUT_CHILD, .put_child = &put). */
 #define COMMAND(KIND, member)                                                                      \
@@ -172,8 +172,8 @@ void request_write(struct request *request, Brood__Command *command, write_done 
                        .kind_case = BROOD__COMMAND__KIND_##KIND,                                   \
                        member})
 
-/* Gives the answer (response.h makes it): takes `response` over. */
-void request_answer(struct request *request, unsigned status, struct MHD_Response *response);
+/* Gives the response (response.h makes it): takes ownership of `response`. */
+void request_respond(struct request *request, unsigned status, struct MHD_Response *response);
 /* Parks the connection. A stream's content reader calls it when it has nothing to send, and then
  * returns 0. */
 void request_suspend(struct request *request);

@@ -75,7 +75,7 @@ static void finish(struct request *request, unsigned status, const char *type,
         MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
                                 "Bearer realm=\"brood\"");
     response_add_headers(request, response);
-    request_answer(request, status, response);
+    request_respond(request, status, response);
 }
 
 static enum MHD_Result copy_header(void *response, enum MHD_ValueKind kind, const char *name,
@@ -86,14 +86,14 @@ static enum MHD_Result copy_header(void *response, enum MHD_ValueKind kind, cons
     return MHD_YES;
 }
 
-void response_leave_stream_out(struct request *request)
+void response_omit_stream(struct request *request)
 {
     struct MHD_Response *empty =
         MHD_create_response_from_buffer(0, (void *)"", MHD_RESPMEM_PERSISTENT);
     MHD_get_response_headers(request->response, copy_header, empty);
     MHD_destroy_response(request->response);
     request->response = empty;
-    request->answered_with_stream = false;
+    request->streaming = false;
 }
 
 /* ------------------------------------------------------------------ bodies */
@@ -139,15 +139,16 @@ void response_child(struct request *request, unsigned status, struct child_view 
 {
     g_assert(view.child != NULL);
     size_t size;
-    bool kept;
-    char *text = (char *)render(view.child, view.node, &size, &kept);
+    bool cached;
+    char *text = (char *)render(view.child, view.node, &size, &cached);
     request->etag = view.child->modify_index;
-    if (kept && !request->pretty && !is_known(request)) { /* sent from the record, without a copy */
+    if (cached && !request->pretty &&
+        !is_known(request)) { /* sent from the record, without a copy */
         finish(request, status, "application/json",
                MHD_create_response_from_buffer_with_free_callback_cls(
                    size, text, release_child, g_steal_pointer(&view.child)));
     } else {
-        response_json(request, status, kept ? g_strndup(text, size) : text, size);
+        response_json(request, status, cached ? g_strndup(text, size) : text, size);
     }
     child_view_clear(&view);
 }
@@ -163,7 +164,7 @@ void response_action(struct request *request, unsigned status, const char *actio
 void response_stream(struct request *request, const char *type, size_t block_size,
                      MHD_ContentReaderCallback reader)
 {
-    request->answered_with_stream = request->waited = true;
+    request->streaming = request->waited = true;
     finish(request, MHD_HTTP_OK, type,
            MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, block_size, reader, request, NULL));
 }
@@ -206,7 +207,7 @@ void response_refusal(struct request *request, const struct apply_result *result
     size_t size = 0;
 
     if (result->child != NULL) {
-        struct child_view view = child_view_take(request_read_lock(request), result->child);
+        struct child_view view = child_view_acquire(request_read_lock(request), result->child);
         request_read_unlock(request);
         text = render_child_text(view.child, view.node, &size);
         child_view_clear(&view);

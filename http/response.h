@@ -1,4 +1,4 @@
-/* response.h — the answers: JSON, problem documents, and the headers that all of them carry. HTTP
+/* response.h — the responses: JSON, problem documents, and the headers that all of them carry. HTTP
  * thread only. */
 #ifndef BROOD_HTTP_RESPONSE_H
 #define BROOD_HTTP_RESPONSE_H
@@ -8,23 +8,23 @@
 #include "http/serve/problem.h"
 #include "raft_fsm/state.h"
 
-/* JSON text, taken over (g_free). With request->etag set it carries an ETag, and a read whose
- * If-None-Match names it is 304. */
+/* JSON text; takes ownership of it (g_free). With request->etag set it carries an ETag, and a read
+ * whose If-None-Match names it is 304. */
 void response_json(struct request *request, unsigned status, char *text, size_t size);
 /* A message as JSON. */
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message);
 /* An ActionResponse: what a write does, or would do, to the object in the path. */
 void response_action(struct request *request, unsigned status, const char *action);
-/* A child with its ETag. Takes the view's references over. */
+/* A child with its ETag. Takes ownership of the view's references. */
 void response_child(struct request *request, unsigned status, struct child_view view,
                     child_renderer *render);
-/* 200 with a body of unknown length: `reader` gets the request, and is asked for up to `block_size`
- * bytes at a time. The caller may still add headers to request->response. */
+/* 200 with a body of unknown length: `reader` gets the request, and is called for up to
+ * `block_size` bytes at a time. The caller may still add headers to request->response. */
 void response_stream(struct request *request, const char *type, size_t block_size,
                      MHD_ContentReaderCallback reader);
 /* No body: 204, or 304. */
 void response_empty(struct request *request, unsigned status);
-/* Text of any type, taken over. */
+/* Text of any type; takes ownership of it. */
 void response_text(struct request *request, unsigned status, const char *type, char *text,
                    size_t size);
 
@@ -38,11 +38,11 @@ void response_problem_document(struct request *request, Brood__Problem problem);
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...) __attribute__((format(printf, 4, 5)));
 
-/* Adds the headers that every answer has; for callers of request_answer. */
+/* Adds the headers that every response has; for callers of request_respond. */
 void response_add_headers(struct request *request, struct MHD_Response *response);
 
 /* Replaces a stream by an empty body, for HEAD. libmicrohttpd 0.9.75 would send a final chunk,
- * which the client takes for the start of its next answer. */
-void response_leave_stream_out(struct request *request);
+ * which the client would read as the start of its next response. */
+void response_omit_stream(struct request *request);
 
 #endif

@@ -226,9 +226,9 @@ static void allow_method(char allow[64], enum http_method method)
     g_strlcat(allow, method == HTTP_GET ? "GET, HEAD" : method_names[method], 64);
 }
 
-enum route_answer routes_find(enum http_method method, const struct target *target,
-                              const struct route **route, const char *arguments[TARGET_ARGUMENTS],
-                              char allow[64])
+enum route_match routes_find(enum http_method method, const struct target *target,
+                             const struct route **route, const char *arguments[TARGET_ARGUMENTS],
+                             char allow[64])
 {
     const char *found[TARGET_ARGUMENTS] = {NULL};
 

@@ -1,4 +1,4 @@
-/* routes.h — the one table of what can be asked. */
+/* routes.h — the table of all routes. */
 #ifndef BROOD_HTTP_ROUTES_H
 #define BROOD_HTTP_ROUTES_H
 
@@ -17,10 +17,9 @@ const char *http_method_name(enum http_method method);
 
 /* Which server runs the handler. */
 enum route_where {
-    HERE = 1,       /* the one that received the request */
-    HERE_CAUGHT_UP, /* the same, once it has the leader's revision: for answers too large to forward
-                     */
-    ON_LEADER,      /* a follower forwards the request */
+    HERE = 1,           /* the one that received the request */
+    HERE_CAUGHT_UP,     /* the same, once it has the leader's revision: for very large responses */
+    ON_LEADER,          /* a follower forwards the request */
     ON_LEADER_OR_STALE, /* the same, but ?stale lets a follower use its own state */
 };
 
@@ -43,7 +42,7 @@ enum route_right {
 enum route_scope {
     SCOPE_NONE = 1,   /* the right is not a token's */
     SCOPE_ALL,        /* the whole cluster */
-    SCOPE_ANY,        /* anything: the answer belongs to no scope */
+    SCOPE_ANY,        /* anything: the response belongs to no scope */
     SCOPE_EACH,       /* each thing that is listed or written; here, anything will do */
     SCOPE_CHILD,      /* the child or registered name in the path */
     SCOPE_SUPERVISOR, /* the supervisor in the path */
@@ -60,13 +59,13 @@ struct route {
     const char *pattern;
     enum route_right right;
     enum route_scope scope;
-    bool servers_too; /* a server may ask without the right */
+    bool servers_too; /* a server may call it without the right */
     enum route_where where;
     bool leader_knows_more; /* than the replicated state: ?consistent is forwarded too */
-    /* Answers, or starts what will answer. For a read, the state is as recent as was asked for. */
+    /* Responds now or later. For a read, the state is as recent as the request requires. */
     void (*handle)(struct request *request);
-    /* Says what a blocking query waits for; false after answering with a problem. NULL: the route
-     * cannot block. */
+    /* Describes what a blocking query waits for; false after responding with a problem. NULL: the
+     * route cannot block. */
     bool (*interest)(struct request *request, struct waiter_interest *interest);
     /* For a body that is not JSON and not kept in memory: called once the headers are accepted, it
      * sets request->sink if there is a body. False with a fault. May be NULL. */
@@ -80,12 +79,12 @@ extern const size_t route_count;
 /* More than route_count: the metrics have a row for each route, and one for unknown paths. */
 #define ROUTES_MAX 96
 
-enum route_answer { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
+enum route_match { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
 /* `route` and `arguments` are set with ROUTE_FOUND; `allow` (at least 64 bytes) with
  * ROUTE_WRONG_METHOD: the value of the Allow header, and "" otherwise. */
-enum route_answer routes_find(enum http_method method, const struct target *target,
-                              const struct route **route, const char *arguments[TARGET_ARGUMENTS],
-                              char allow[64]);
+enum route_match routes_find(enum http_method method, const struct target *target,
+                             const struct route **route, const char *arguments[TARGET_ARGUMENTS],
+                             char allow[64]);
 
 /* The parameters that follow from the route's `where` and `interest`; ends with NULL. */
 const char *const *routes_common_parameters(const struct route *route);

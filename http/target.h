@@ -1,4 +1,4 @@
-/* target.h — the target of a request, taken apart: path segments and query parameters, decoded
+/* target.h — the target of a request, parsed: path segments and query parameters, decoded
  * strictly. Pure.
  *
  * Everything points into one buffer that `target_parse` overwrites, so that a request costs no
@@ -25,7 +25,7 @@ struct target {
     struct target_parameter parameters[TARGET_PARAMETERS];
 };
 
-/* Takes apart `text`, such as "/v1/children/web?stale&wait_ms=5", which it overwrites and which
+/* Parses `text`, such as "/v1/children/web?stale&wait_ms=5", which it overwrites and which
  * must live as long as `target`. Faults: FAULT_INVALID for a bad percent sign, a decoded NUL or
  * slash, bytes that are not UTF-8, an empty or repeated parameter name, too many parameters;
  * FAULT_NOT_FOUND for a path that no route can have. */

@@ -48,11 +48,11 @@ async function signIn() {
     if (!headers.Authorization && response.status >= 500) throw new Error(body.detail);
     const why =
         headers.Authorization ? body.detail ?? 'This token may not read.' : history.state?.why;
-    headers.Authorization = `Bearer ${await askForToken(why ?? '')}`;
+    headers.Authorization = `Bearer ${await promptForToken(why ?? '')}`;
   }
 }
 
-function askForToken(why) {
+function promptForToken(why) {
   const dialog = document.getElementById('dialog');
   const input = element('input',
       {type: 'password', id: 'token', required: '', pattern: ' *[!-~]+ *', autocomplete: 'off'});
@@ -71,7 +71,7 @@ function askForToken(why) {
   return new Promise((resolve) => {
     dialog.addEventListener('close', () => {
       dialog.replaceChildren();
-      resolve(dialog.returnValue === 'yes' ? input.value.trim() : askForToken(why));
+      resolve(dialog.returnValue === 'yes' ? input.value.trim() : promptForToken(why));
     }, {once: true});
   });
 }

@@ -1,13 +1,13 @@
 // api.js — requests to /v1. A failure is an ApiError that carries the server's problem document.
 
 import {credentials, signOut} from './access.js';
-import {learnClock} from './format.js';
+import {syncClock} from './format.js';
 
 export class ApiError extends Error {
   constructor(message, {status = 0, code = '', problem = null} = {}) {
     super(message);
     this.name = 'ApiError';
-    this.status = status; // 0: no answer came
+    this.status = status; // 0: no response came
     this.code = code;
     this.problem = problem;
   }
@@ -23,8 +23,8 @@ async function problemOf(response) {
 
 export async function errorOf(response) {
   const problem = await problemOf(response);
-  const words = problem?.detail || problem?.title || `the server answered ${response.status}`;
-  return new ApiError(words, {status: response.status, code: problem?.code ?? '', problem});
+  const message = problem?.detail || problem?.title || `the server answered ${response.status}`;
+  return new ApiError(message, {status: response.status, code: problem?.code ?? '', problem});
 }
 
 // fetch, with the token. `timeoutMs` does not count while the user is asked for one.
@@ -36,7 +36,7 @@ export async function send(path, {timeoutMs, ...options}) {
   return response;
 }
 
-// Calls `each({id, data})` for each server-sent event, until the answer ends. EventSource cannot
+// Calls `each({id, data})` for each server-sent event, until the response ends. EventSource cannot
 // send a token.
 export async function readEvents(response, each) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -67,7 +67,7 @@ export async function request(method, path, {body, timeoutMs = 10000, headers = 
         late ? `no answer within ${timeoutMs / 1000} s` : 'this server cannot be reached',
         {code: late ? 'timeout' : 'unreachable'});
   }
-  learnClock(response.headers.get('Date'));
+  syncClock(response.headers.get('Date'));
   if (!response.ok) throw await errorOf(response);
   let text;
   try {

@@ -84,7 +84,7 @@ function decode(text) {
   }
 }
 
-// ---- actions: confirm the dangerous ones, then show the server's answer
+// ---- actions: confirm the dangerous ones, then show the server's response
 
 async function perform(request, done) {
   try {
@@ -97,7 +97,7 @@ async function perform(request, done) {
   }
 }
 
-const questions = {
+const confirmations = {
   stop: (name) => ({
     title: `Stop ${name}?`,
     confirm: 'Stop',
@@ -124,7 +124,7 @@ async function childAction(kind, name) {
     const here = store.children.get(name)?.node;
     const nodes = store.nodes.filter(
         (node) => node.name !== here && node.state === 'ready' && node.eligible !== false);
-    const answer = await confirmAction({
+    const choice = await confirmAction({
       title: `Move ${name}?`,
       confirm: 'Move',
       choiceLabel: 'To',
@@ -135,9 +135,9 @@ async function childAction(kind, name) {
         ...nodes.map((node) => ({value: node.name, label: node.name}))
       ]
     });
-    if (!answer) return;
-    body = answer.value ? {node: answer.value} : undefined;
-  } else if (questions[kind] && !(await confirmAction(questions[kind](name)))) {
+    if (!choice) return;
+    body = choice.value ? {node: choice.value} : undefined;
+  } else if (confirmations[kind] && !(await confirmAction(confirmations[kind](name)))) {
     return;
   }
   const participles =
@@ -307,7 +307,7 @@ function drawHealth(problems, total) {
   if (box.children.length !== facts.length)
     box.replaceChildren(...facts.map(() => element('span', {class: 'fact'})));
   facts.forEach((fact, at) => setText(box.children[at], fact));
-  // Told to screen readers only when the word changes, not with every child.
+  // Announced to screen readers only when the word changes, not with every child.
   if (announced !== health.word) {
     announced = health.word;
     setText(document.getElementById('announcement'), `${health.word}: ${facts.join(', ')}`);
@@ -321,13 +321,13 @@ function drawConnection() {
   document.body.toggleAttribute('data-away', state === 'reconnecting');
   const wait = Math.max(0, Math.ceil((retryAt - Date.now()) / 1000));
   const gone = formatDuration(Math.floor((Date.now() - since) / 1000) * 1000);
-  const words = {
+  const labels = {
     live: 'Live',
     connecting: 'Connecting…',
     paused: 'Paused',
     reconnecting: wait > 0 ? `Reconnecting in ${wait} s` : 'Reconnecting…'
   };
-  setText(document.getElementById('live-text'), words[state]);
+  setText(document.getElementById('live-text'), labels[state]);
   live.title = state === 'live'  ? 'Changes are shown as they happen'
       : state === 'reconnecting' ? `Lost for ${gone}: ${why}. What is shown is as old.`
                                  : '';
@@ -389,10 +389,10 @@ store.addEventListener('change', ({detail}) => {
   if (detail.has('deployments')) deployments.refresh();
   if (detail.has('events')) {
     cluster.drawEvents();
-    const news =
+    const newEvents =
         store.events.slice(0, newestEvent ? Math.max(0, store.events.indexOf(newestEvent)) : 0);
     newestEvent = store.events[0] ?? null;
-    drawer.addEvents(news);
+    drawer.addEvents(newEvents);
   }
   drawProblems();
   drawConnection();

@@ -342,8 +342,8 @@ function describeSettings(settings) {
 
 function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
-  const words = {permanent: 'always', transient: 'unless it ends well', temporary: 'never'};
-  const restarts = `${spec.restart} (started again ${words[spec.restart] ?? ''})`;
+  const labels = {permanent: 'always', transient: 'unless it ends well', temporary: 'never'};
+  const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
   if (spec.restart === 'temporary') return restarts;
   return `${restarts}; after ${max} times in ${formatDuration(within)} on another node`;
 }
@@ -357,10 +357,10 @@ function describeLimits(limits, inForce) {
     pids: limits.pids && `${formatNumber(limits.pids)} processes`,
     nofile: limits.nofile && `${formatNumber(limits.nofile)} open files`,
   };
-  const words = {none: ' (not in force on this node)'};
+  const labels = {none: ' (not in force on this node)'};
   return Object.entries(parts)
              .filter(([, text]) => text)
-             .map(([name, text]) => text + (by[name] ? words[by[name]] ?? ` (${by[name]})` : ''))
+             .map(([name, text]) => text + (by[name] ? labels[by[name]] ?? ` (${by[name]})` : ''))
              .join(', ') ||
       '–';
 }

@@ -316,9 +316,9 @@ export class ChildrenTable {
     const time = stateSince(child);
     setText(since, time ? formatAge(time) : '–');
     since.title = time ? absoluteTime(time) : '';
-    const words = reasonOf(child);
-    setText(reason, words);
-    reason.title = words;
+    const reasonText = reasonOf(child);
+    setText(reason, reasonText);
+    reason.title = reasonText;
   }
 
   // ---- the keyboard

@@ -53,8 +53,8 @@ export class ClusterView {
           setText(part(node, 'here'), server.http === location.host ? 'this page' : '');
           // Without a leader nobody knows who can be reached.
           const known = leader !== null && typeof server.reachable === 'boolean';
-          const heard = server.reachable ? 'up' : 'unreachable';
-          const word = known ? heard : 'unknown';
+          const reachability = server.reachable ? 'up' : 'unreachable';
+          const word = known ? reachability : 'unknown';
           const level = {unknown: 'quiet', unreachable: 'bad', up: 'good'}[word];
           if (node.dataset.word !== word) {
             node.dataset.word = word;
@@ -130,7 +130,7 @@ export class ClusterView {
     meter.setAttribute('aria-valuenow', String(Math.round(share * 100)));
     meter.setAttribute('aria-valuemin', '0');
     meter.setAttribute('aria-valuemax', '100');
-    setText(part(item, 'lease-text'), leaseWords(node));
+    setText(part(item, 'lease-text'), leaseText(node));
     setText(part(item, 'detail'), [
       plural(node.children ?? 0, 'child', 'children'), node.address,
       node.containment === 'weak' ? 'weak containment' : '',
@@ -164,7 +164,7 @@ export class ClusterView {
   }
 }
 
-function leaseWords(node) {
+function leaseText(node) {
   const left = node.lease_remaining_ms;
   if (left > 0) return `lease ${(left / 1000).toFixed(1)}\u00a0s`;
   if (left === 0 || node.state === 'lost' || node.state === 'left') return 'lease ended';
@@ -173,7 +173,7 @@ function leaseWords(node) {
 
 // One line of what happened.
 export function eventItem(event, {named = true} = {}) {
-  const words = eventWords(event);
+  const summary = eventText(event);
   const subject = !named || !event.name ? null
       : event.topic === 'child'
       ? element('a', {href: `#/child/${encodeURIComponent(event.name)}`}, event.name)
@@ -184,9 +184,9 @@ export function eventItem(event, {named = true} = {}) {
                      clockTime(event.at))
                : element('span', {}, ''),
       element('p', {}, subject, subject ? ' ' : null,
-          element('span', {class: 'event-words'}, words.what), event.state ? ' ' : null,
+          element('span', {class: 'event-words'}, summary.what), event.state ? ' ' : null,
           event.state ? stateElement(event.state) : null,
-          words.where ? element('span', {class: 'event-where'}, ` ${words.where}`) : null,
+          summary.where ? element('span', {class: 'event-where'}, ` ${summary.where}`) : null,
           event.by ? element('span', {
             class: 'event-where',
             title: `from ${event.from}, request ${event.request_id}`
@@ -196,7 +196,7 @@ export function eventItem(event, {named = true} = {}) {
           event.reason ? element('span', {class: 'event-reason'}, event.reason) : null));
 }
 
-function eventWords(event) {
+function eventText(event) {
   const node = event.topic === 'child' ? event.node : null;
   const moved = event.previous_node && node && event.previous_node !== node;
   const where = moved ? `${event.previous_node} → ${node}` : node ? `on ${node}` : '';

@@ -7,7 +7,7 @@ import {element, formatNumber, setText, stateElement, tickTimes, timeElement} fr
 
 const listed_max = 20;
 const detailed_max = 5; // each costs a request a second while it is under way
-const under_way_max = 6; // children that are named
+const in_progress_max = 6; // children that are named
 const refresh_ms = 1000;
 
 const pathOf = (id) => `/v1/deployments/${encodeURIComponent(id)}`;
@@ -47,7 +47,7 @@ export class DeploymentsView {
     });
   }
 
-  // Reads them again soon, one read at a time. Between rollouts it asks for nothing.
+  // Reads them again soon, one read at a time. Between rollouts it sends no requests.
   refresh(delayMs = 100) {
     this.#stale = true;
     this.#timer ??= setTimeout(async () => {
@@ -55,7 +55,7 @@ export class DeploymentsView {
       try {
         if (!document.hidden) await this.#load();
       } catch (error) {
-        this.#stale ||= error.status === 0 || error.status >= 500; // the header tells of these
+        this.#stale ||= error.status === 0 || error.status >= 500; // the header reports these
       }
       this.#timer = null;
       if (this.#stale || this.#deployments.some(isActive)) this.refresh(refresh_ms);
@@ -101,20 +101,20 @@ export class DeploymentsView {
     card.dataset.level = state.dataset.level;
     redraw(part('title'), stateOf(one), () => titleOf(one, state));
     const allowed = may('deploy', {spec: {name: '', supervisor: one.supervisor}});
-    const fitting = Object.keys(actions).filter((name) => allowed && actions[name].fits(one));
-    if (!one.detailed && one.failing.length > 0) fitting.unshift('details');
-    redraw(part('buttons'), fitting, () => fitting.map((name) => this.#button(name, one.id)));
+    const applicable = Object.keys(actions).filter((name) => allowed && actions[name].fits(one));
+    if (!one.detailed && one.failing.length > 0) applicable.unshift('details');
+    redraw(part('buttons'), applicable, () => applicable.map((name) => this.#button(name, one.id)));
     part('progress').hidden = !isActive(one);
     Object.assign(card.querySelector('progress'), {max: one.total || 1, value: one.done});
     setText(part('count'), `${formatNumber(one.done)} of ${formatNumber(one.total)}`);
-    const underWay =
+    const inProgress =
         one.children
             .filter((child) => isActive(one) && ['starting', 'watching'].includes(child.state))
-            .slice(0, under_way_max);
-    redraw(part('steps'), underWay, () => underWay.map(stepItem));
+            .slice(0, in_progress_max);
+    redraw(part('steps'), inProgress, () => inProgress.map(stepItem));
     const failing = one.detailed ? one.failing : [];
-    const saidBelow = failing.some((child) => one.reason.startsWith(`'${child.name}'`));
-    setText(part('reason'), saidBelow ? '' : one.reason);
+    const shownBelow = failing.some((child) => one.reason.startsWith(`'${child.name}'`));
+    setText(part('reason'), shownBelow ? '' : one.reason);
     redraw(part('failing'), failing, () => failing.map(failingItem));
     return card;
   }
@@ -132,8 +132,8 @@ export class DeploymentsView {
   async #steer(name, id) {
     const {label, done, warning} = actions[name];
     const confirm = label.replace('…', '');
-    const question = {title: `${confirm} ${id}?`, text: warning, confirm, danger: true};
-    if (warning && !(await confirmAction(question))) return;
+    const confirmation = {title: `${confirm} ${id}?`, text: warning, confirm, danger: true};
+    if (warning && !(await confirmAction(confirmation))) return;
     await this.perform(() => act(`${pathOf(id)}/${name}`), `${id} ${done}.`);
   }
 }
@@ -175,7 +175,7 @@ const stepItem = (child) =>
     element('li', {}, childLink(child.name), ` ${child.reason || child.state}`);
 
 function failingItem(child) {
-  const words = ` failed${child.node ? ` on ${child.node}` : ''}: ${child.reason}`;
-  return element('li', {}, element('p', {}, childLink(child.name), words),
+  const detail = ` failed${child.node ? ` on ${child.node}` : ''}: ${child.reason}`;
+  return element('li', {}, element('p', {}, childLink(child.name), detail),
       child.log_tail ? element('pre', {tabindex: '0'}, child.log_tail) : null);
 }

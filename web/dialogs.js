@@ -25,8 +25,8 @@ export function confirmAction(
   (danger ? cancel : go).focus();
   return new Promise((resolve) => {
     dialog.addEventListener('close', () => {
-      const agreed = dialog.returnValue === 'yes';
-      resolve(agreed ? (select ? {value: select.value} : true) : false);
+      const confirmed = dialog.returnValue === 'yes';
+      resolve(confirmed ? (select ? {value: select.value} : true) : false);
     }, {once: true});
   });
 }

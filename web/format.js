@@ -26,7 +26,7 @@ export function plural(count, one, many = one + 's') {
 // The servers' clock minus this machine's, from their Date header; small differences are not worth
 // a correction.
 let clockOffsetMs = 0;
-export function learnClock(dateHeader) {
+export function syncClock(dateHeader) {
   const offset = Date.parse(dateHeader ?? '') - Date.now();
   if (Number.isFinite(offset)) clockOffsetMs = Math.abs(offset) > 3000 ? offset : 0;
 }

@@ -1,4 +1,4 @@
-// logs.js — a child's output: its last lines, then what follows, over one streamed answer.
+// logs.js — a child's output: its last lines, then what follows, over one streamed response.
 
 import {childPath, errorOf, send} from './api.js';
 import {element, setText} from './format.js';
@@ -60,7 +60,7 @@ export class LogView {
   }
 
   // Once more from the tail: after the child has been started again, or when another stream is
-  // asked for.
+  // requested.
   #restart() {
     clearTimeout(this.#timer);
     this.#abort?.abort();

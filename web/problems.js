@@ -3,11 +3,11 @@
 
 import {describeExit, formatDuration, plural} from './format.js';
 
-const patience_ms = 3000; // a child that is about to be placed is no problem yet
+const grace_ms = 3000; // a child that is about to be placed is no problem yet
 const starting_max_ms = 60000;
-const told_elsewhere =
+const shown_elsewhere =
     new Set(['no_leader', 'nodes_lost', 'nodes_set_aside']); // alarms shown here in more detail
-const group_min = 4; // so many children with the same trouble become one line
+const group_min = 4; // so many children with the same problem become one line
 
 // Returns [{key, level: 'bad'|'warn', subject, title, reason, action}]; `action` is {label, kind,
 // …} or null. `seen` maps a key to when it was first seen, and is kept between calls by the caller.
@@ -22,10 +22,10 @@ export function findProblems(store, seen, now) {
     if (!keys.has(key)) seen.delete(key);
   const lasting = problems.filter((problem) => {
     if (!seen.has(problem.key)) seen.set(problem.key, now);
-    return !problem.patient || now - seen.get(problem.key) >= patience_ms;
+    return !problem.patient || now - seen.get(problem.key) >= grace_ms;
   });
   const rank = (problem) => (problem.level === 'bad' ? 0 : 1);
-  return groupAlike(lasting).sort((a, b) => rank(a) - rank(b) || b.weight - a.weight);
+  return groupSimilar(lasting).sort((a, b) => rank(a) - rank(b) || b.weight - a.weight);
 }
 
 function problem(key, level, weight, subject, title, reason, action = null, more = {}) {
@@ -71,12 +71,12 @@ function clusterProblems(store, now) {
     }
   }
   for (const alarm of store.cluster?.alarms ?? []) {
-    if (told_elsewhere.has(alarm.code)) continue;
+    if (shown_elsewhere.has(alarm.code)) continue;
     if (leaderless && alarm.code === 'leader_silent') continue;
-    const words = typeof alarm === 'string'
+    const detail = typeof alarm === 'string'
         ? alarm
         : alarm.detail ?? alarm.reason ?? alarm.name ?? JSON.stringify(alarm);
-    found.push(problem(`alarm/${words}`, 'bad', 95, 'cluster', 'Alarm', words));
+    found.push(problem(`alarm/${detail}`, 'bad', 95, 'cluster', 'Alarm', detail));
   }
   return found;
 }
@@ -138,11 +138,11 @@ function supervisorProblems(store) {
   return found;
 }
 
-const sentence = (words) =>
-    words.charAt(0).toUpperCase() + words.slice(1) + (/[.!?]$/.test(words) ? '' : '.');
+const sentence = (text) =>
+    text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');
 
-// The title for each troubled state, singular and plural; worst first.
-const troubles = {
+// The title for each problematic state, singular and plural; worst first.
+const problem_states = {
   failed: {one: 'has failed', many: 'have failed', level: 'bad', weight: 70},
   lost: {one: 'was on a lost node', many: 'were on a lost node', level: 'bad', weight: 65},
   backoff: {one: 'keeps crashing', many: 'keep crashing', level: 'warn', weight: 60},
@@ -157,10 +157,10 @@ const troubles = {
   },
 };
 
-function isTroubled(child, now) {
+function hasProblem(child, now) {
   if (child.state === 'stopped') return child.desired === 'running';
   if (child.state === 'starting') return now - Date.parse(child.started_at) > starting_max_ms;
-  return child.state in troubles;
+  return child.state in problem_states;
 }
 
 function childProblems(children, nodes, now) {
@@ -169,10 +169,10 @@ function childProblems(children, nodes, now) {
           .map((node) => node.name));
   const found = [];
   for (const child of children.values()) {
-    if (!isTroubled(child, now)) continue;
+    if (!hasProblem(child, now)) continue;
     // The node's own line covers these.
     if ((child.state === 'unknown' || child.state === 'lost') && away.has(child.node)) continue;
-    const {one, level, weight} = troubles[child.state];
+    const {one, level, weight} = problem_states[child.state];
     const name = child.spec.name;
     const exit = describeExit(child.last_exit);
     const reason = child.reason || (exit ? `last: ${exit}` : 'no reason has been given yet');
@@ -210,9 +210,9 @@ function childAction(child, drained) {
   }
 }
 
-// Many children with one trouble are one line that leads to the list of them. Numbers in reasons
+// Many children with one problem are one line that leads to the list of them. Numbers in reasons
 // differ from child to child.
-function groupAlike(problems) {
+function groupSimilar(problems) {
   const groups = new Map();
   for (const one of problems) {
     const kind = one.child ? `${one.state}/${one.reason.replace(/\d+/g, '#')}` : one.key;
@@ -224,7 +224,7 @@ function groupAlike(problems) {
     const first = members[0];
     const names = members.slice(0, 3).map((member) => member.child).join(', ');
     return [problem(`group/${kind}`, first.level, first.weight + 1, '',
-        `${plural(members.length, 'child', 'children')} ` + troubles[first.state].many,
+        `${plural(members.length, 'child', 'children')} ` + problem_states[first.state].many,
         `${first.reason} (${names} …)`, {kind: 'filter', state: first.state, label: 'Show them'},
         {count: members.length})];
   });

@@ -5,7 +5,7 @@ import {childPath, read, readEvents, readPages, send} from './api.js';
 import {serverNow} from './format.js';
 
 const events_max = 400; // kept for the list of recent events
-const history_span = 200; // revisions before the first load whose events are asked for
+const history_span = 200; // revisions before the first load whose events are requested
 const poll_ms = 2000;
 const poll_soon_ms = 400;
 const poll_hidden_ms = 15000;
@@ -26,7 +26,7 @@ export class Store extends EventTarget {
   supervisors = [];
   events = []; // newest first
   loaded = false; // the first full load is done
-  leaderless = false; // the last read had to be answered without a leader
+  leaderless = false; // the last read had to be served without a leader
   leaderlessSince = 0;
   connection = {state: 'connecting', since: Date.now(), retryAt: 0, why: ''};
 
@@ -70,7 +70,7 @@ export class Store extends EventTarget {
     this.#pollLater(delayMs);
   }
 
-  // ---- what has changed, told to listeners at most every 60 ms
+  // ---- what has changed, reported to listeners at most every 60 ms
 
   #changed(what) {
     this.#changes.add(what);
@@ -145,7 +145,7 @@ export class Store extends EventTarget {
 
   // ---- the poll
 
-  // Polls after `delayMs`, or earlier when that was asked for already; one poll at a time.
+  // Polls after `delayMs`, or earlier when that was requested already; one poll at a time.
   #pollLater(delayMs) {
     if (this.#polling) {
       this.#pollAgain = true;
@@ -184,8 +184,8 @@ export class Store extends EventTarget {
     // Without a stream the children are read again whenever the state has moved on.
     const moved = cluster.index > this.#polledIndex;
     this.#polledIndex = cluster.index;
-    const blind = this.connection.state !== 'live' && this.connection.state !== 'paused';
-    if (this.loaded && moved && blind) await this.#loadChildren();
+    const offline = this.connection.state !== 'live' && this.connection.state !== 'paused';
+    if (this.loaded && moved && offline) await this.#loadChildren();
   }
 
   #listsAreDue() {
@@ -357,9 +357,9 @@ export class Store extends EventTarget {
     try {
       // The server that has sent the event knows as much as the leader.
       const here = this.connection.state === 'live' ? `?stale&min_index=${this.#index}` : '';
-      const answer = await read(childPath(name) + here);
-      if ((this.#removedAt.get(name) ?? -1) < answer.body.modify_index)
-        this.children.set(name, answer.body);
+      const response = await read(childPath(name) + here);
+      if ((this.#removedAt.get(name) ?? -1) < response.body.modify_index)
+        this.children.set(name, response.body);
     } catch (error) {
       if (error.status !== 404) throw error;
       this.children.delete(name);

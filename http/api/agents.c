@@ -17,7 +17,7 @@
 
 #define KEY_DIGEST_SIZE 44
 #define HELD_MAX_MS 1000
-#define HELD_LOOK_MS 200 /* well within the 0.5 s that GUARANTEES.md allows for a move */
+#define HELD_POLL_MS 200 /* well within the 0.5 s that GUARANTEES.md allows for a move */
 
 static bool check_name(struct request *request)
 {
@@ -30,24 +30,24 @@ static bool check_name(struct request *request)
 
 static void register_done(struct request *request, struct apply_result *result)
 {
-    Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
+    Brood__AgentRegistered response = BROOD__AGENT_REGISTERED__INIT;
 
     if (request->dry_run) {
         response_empty(request, MHD_HTTP_NO_CONTENT);
         return;
     }
-    if (result->registered != NULL) answer = *result->registered;
+    if (result->registered != NULL) response = *result->registered;
     const struct state *state = shared_state_read(request->thread->plane->state);
     struct cluster_settings settings = state_settings(state);
     g_auto(GStrv) servers = state_server_addresses(state);
     shared_state_done(request->thread->plane->state);
-    MESSAGE_SET(&answer, index, result->revision);
-    answer.has_lease_ms = answer.has_kill_budget_ms = true;
-    answer.lease_ms = settings.lease_ms;
-    answer.kill_budget_ms = settings.kill_budget_ms;
-    answer.servers = servers;
-    answer.n_servers = g_strv_length(servers);
-    response_message(request, MHD_HTTP_OK, &answer.base);
+    MESSAGE_SET(&response, index, result->revision);
+    response.has_lease_ms = response.has_kill_budget_ms = true;
+    response.lease_ms = settings.lease_ms;
+    response.kill_budget_ms = settings.kill_budget_ms;
+    response.servers = servers;
+    response.n_servers = g_strv_length(servers);
+    response_message(request, MHD_HTTP_OK, &response.base);
 }
 
 /* Was the agent that holds the name heard after the machine of this one was started? */
@@ -110,7 +110,7 @@ void agents_register(struct request *request)
 
 static void lease_done(struct request *request, struct operation *operation)
 {
-    Brood__LeaseGrant answer = BROOD__LEASE_GRANT__INIT;
+    Brood__LeaseGrant response = BROOD__LEASE_GRANT__INIT;
 
     if (operation->result.fault.code != FAULT_NONE) {
         response_fault(request, &operation->result.fault);
@@ -119,14 +119,14 @@ static void lease_done(struct request *request, struct operation *operation)
     g_auto(GStrv) servers =
         state_server_addresses(shared_state_read(request->thread->plane->state));
     shared_state_done(request->thread->plane->state);
-    answer.has_lease_ms = answer.has_kill_budget_ms = answer.has_assignments_index = true;
-    answer.lease_ms = operation->lease_ms;
-    answer.kill_budget_ms = operation->kill_budget_ms;
-    answer.assignments_index = operation->assignments_index;
-    answer.leader = (char *)http_thread_status(request->thread)->leader_http;
-    answer.servers = servers;
-    answer.n_servers = g_strv_length(servers);
-    response_message(request, MHD_HTTP_OK, &answer.base);
+    response.has_lease_ms = response.has_kill_budget_ms = response.has_assignments_index = true;
+    response.lease_ms = operation->lease_ms;
+    response.kill_budget_ms = operation->kill_budget_ms;
+    response.assignments_index = operation->assignments_index;
+    response.leader = (char *)http_thread_status(request->thread)->leader_http;
+    response.servers = servers;
+    response.n_servers = g_strv_length(servers);
+    response_message(request, MHD_HTTP_OK, &response.base);
 }
 
 void agents_lease(struct request *request)
@@ -153,34 +153,34 @@ bool agents_assignments_interest(struct request *request, struct waiter_interest
     return true;
 }
 
-/* The only answer of the API that has the values of secrets. */
-static void answer_with_secrets(struct request *request, Brood__Assignments *answer)
+/* The only response of the API that has the values of secrets. */
+static void respond_with_secrets(struct request *request, Brood__Assignments *response)
 {
     const struct secret_keys *keys = request->thread->server->options.secret_keys;
     size_t size = 0;
-    for (size_t i = 0; i < answer->n_assignments; i++)
-        secret_keys_open(keys, answer->assignments[i]->spec);
-    char *text = json_encode_for_agent(&answer->base, &size);
+    for (size_t i = 0; i < response->n_assignments; i++)
+        secret_keys_open(keys, response->assignments[i]->spec);
+    char *text = json_encode_for_agent(&response->base, &size);
     response_json(request, MHD_HTTP_OK, text, size);
 }
 
-static void answer_assignments(struct request *request, enum wake_reason reason)
+static void respond_assignments(struct request *request, enum wake_reason reason)
 {
-    struct agent_assignments taken;
+    struct agent_assignments collected;
     (void)reason;
 
-    agent_assignments_take(&taken, request_read_lock(request), request->arguments[0],
+    agent_assignments_take(&collected, request_read_lock(request), request->arguments[0],
                            request->index);
     request_read_unlock(request);
-    if (taken.known) {
-        Brood__Assignments *answer = agent_assignments_answer(&taken);
-        answer_with_secrets(request, answer);
-        message_free(answer);
+    if (collected.known) {
+        Brood__Assignments *response = agent_assignments_answer(&collected);
+        respond_with_secrets(request, response);
+        message_free(response);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "this server knows no node '%s'",
                          request->arguments[0]);
     }
-    agent_assignments_clear(&taken);
+    agent_assignments_clear(&collected);
 }
 
 static bool note_is_new(const struct child_record *child, void *data)
@@ -191,7 +191,7 @@ static bool note_is_new(const struct child_record *child, void *data)
     return *is_new;
 }
 
-/* Whether the answer has assignments, and each is the first of a new child. Nothing else may be
+/* Whether the response has assignments, and each is the first of a new child. Nothing else may be
  * held back: a move, a restart or a stop is somebody's downtime. */
 static bool has_only_new_children(struct request *request)
 {
@@ -207,13 +207,13 @@ static void hold_assignments(struct request *request, enum wake_reason reason)
 {
     const uint64_t *until_ms = request->data;
     uint64_t left_ms = *until_ms - MIN(*until_ms, http_thread_now_ms(request->thread));
-    if (request->client_gone || !has_only_new_children(request))
-        answer_assignments(request, reason);
-    else if (left_ms <= HELD_LOOK_MS) reading_pause(request, left_ms, answer_assignments);
-    else reading_pause(request, MIN(left_ms / 2, HELD_LOOK_MS), hold_assignments);
+    if (request->disconnected || !has_only_new_children(request))
+        respond_assignments(request, reason);
+    else if (left_ms <= HELD_POLL_MS) reading_pause(request, left_ms, respond_assignments);
+    else reading_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
 }
 
-/* For how long the answer may gather more changes: at most a fifth of the poll's wait. The agent
+/* For how long the response may gather more changes: at most a fifth of the poll's wait. The agent
  * gives up after two fifths more than that wait. */
 static uint64_t hold_ms_of(struct request *request)
 {
@@ -227,7 +227,7 @@ void agents_assignments(struct request *request)
 {
     uint64_t hold_ms = hold_ms_of(request);
     if (hold_ms == 0) {
-        answer_assignments(request, WAKE_EVENT);
+        respond_assignments(request, WAKE_EVENT);
         return;
     }
     uint64_t until_ms = http_thread_now_ms(request->thread) + hold_ms;

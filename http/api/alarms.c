@@ -109,11 +109,11 @@ static bool count_bad_node(const struct node_record *node, void *data)
 static bool of_waiting_agent(const struct node_record *node, void *data)
 {
     const struct alarms *alarms = data;
-    const struct agent_trouble *trouble =
+    const struct agent_trouble *stall =
         leader_loop_agent_trouble(alarms->thread->plane->leader, node);
-    if (trouble == NULL || node->aside_reason != NULL || trouble->waited_ms < WAITED_MIN_MS)
+    if (stall == NULL || node->aside_reason != NULL || stall->waited_ms < WAITED_MIN_MS)
         return true;
-    g_autofree char *what = agent_trouble_describe(trouble);
+    g_autofree char *what = agent_trouble_describe(stall);
     raise_alarm(alarms, "agent_waits", "node %s: %s", node->name, what);
     return true;
 }

@@ -37,10 +37,10 @@ void blobs_list(struct request *request)
         list_add(&list, blob->sha256, text, size);
     }
     request_read_unlock(request);
-    list_answer(&list);
+    list_respond(&list);
 }
 
-void blobs_answer(struct request *request, unsigned status)
+void blobs_respond(struct request *request, unsigned status)
 {
     const struct state *state = request_read_lock(request);
     const Brood__Blob *blob = state_blob(state, request->arguments[0]);
@@ -56,7 +56,7 @@ void blobs_answer(struct request *request, unsigned status)
 
 void blobs_get(struct request *request)
 {
-    blobs_answer(request, MHD_HTTP_OK);
+    blobs_respond(request, MHD_HTTP_OK);
 }
 
 static void on_deleted(struct request *request, struct apply_result *result)
@@ -68,10 +68,11 @@ static void on_deleted(struct request *request, struct apply_result *result)
 
 void blobs_delete(struct request *request)
 {
-    Brood__DeleteBlob asked = BROOD__DELETE_BLOB__INIT;
+    Brood__DeleteBlob command = BROOD__DELETE_BLOB__INIT;
     Brood__Condition condition;
-    if (!request_check_empty(request) || !request_condition(request, &condition, &asked.condition))
+    if (!request_check_empty(request) ||
+        !request_condition(request, &condition, &command.condition))
         return;
-    asked.sha256 = (char *)request->arguments[0];
-    request_write(request, COMMAND(DELETE_BLOB, .delete_blob = &asked), on_deleted);
+    command.sha256 = (char *)request->arguments[0];
+    request_write(request, COMMAND(DELETE_BLOB, .delete_blob = &command), on_deleted);
 }

@@ -27,16 +27,17 @@ enum child_wait_until {
 struct waiting {
     enum child_wait_until until;
     uint64_t timeout_ms;
-    bool patient; /* no timeout was given: the child's own time to stop and to get ready is added */
+    bool auto_timeout;  /* no timeout was given: the child's own time to stop and to get ready is
+                           added */
     uint64_t stable_ms; /* how long a child without a readiness check must have run */
 
     const char *name;
     uint64_t create_index;  /* of the child waited for: another one may take its name */
     uint64_t generation;    /* of its spec as this request wrote it; 0: it wrote nothing */
-    uint64_t over_epoch;    /* in which it had ended before this was asked; 0: it had not */
+    uint64_t over_epoch;    /* in which it had ended before this request; 0: it had not */
     uint64_t fencing_token; /* of the process that was seen running last … */
     uint64_t running_ms;    /* … and since when */
-    bool looked;
+    bool checked;
     uint64_t first_fencing_token; /* the process that was given time to become ready */
     uint64_t began_ms, deadline_ms;
     uint64_t limit_ms;    /* the deadline, or later while the child is getting ready */
@@ -48,7 +49,7 @@ struct waiting {
 bool child_wait_parse(struct request *request)
 {
     struct waiting waiting = {.timeout_ms = TIMEOUT_DEFAULT_MS,
-                              .patient = request_parameter(request, "timeout_ms") == NULL,
+                              .auto_timeout = request_parameter(request, "timeout_ms") == NULL,
                               .stable_ms = request->method == HTTP_GET ? 0 : STABLE_DEFAULT_MS};
     if (!request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &waiting.timeout_ms) ||
         !request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &waiting.stable_ms))
@@ -70,7 +71,7 @@ bool child_wait_parse(struct request *request)
     return true;
 }
 
-bool child_wait_is_asked(const struct request *request)
+bool child_wait_is_requested(const struct request *request)
 {
     return request->data != NULL && !request->dry_run;
 }
@@ -124,8 +125,8 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
     return VERDICT_NOT_YET;
 }
 
-static void answer_not_reached(struct request *request, const struct waiting *waiting,
-                               struct child_record *child, struct node_record *node, bool never)
+static void respond_not_reached(struct request *request, const struct waiting *waiting,
+                                struct child_record *child, struct node_record *node, bool never)
 {
     struct fault fault = {.code = never ? FAULT_CONFLICT : FAULT_TIMEOUT};
     size_t size = 0;
@@ -155,13 +156,13 @@ static void answer_not_reached(struct request *request, const struct waiting *wa
     response_problem_document(request, problem);
 }
 
-static void answer_gone(struct request *request, const struct waiting *waiting)
+static void respond_gone(struct request *request, const struct waiting *waiting)
 {
     if (waiting->until == CHILD_WAIT_GONE) waiting->reached(request, MHD_HTTP_NO_CONTENT);
-    else children_answer_none(request, waiting->name);
+    else children_respond_not_found(request, waiting->name);
 }
 
-/* Decides whether an unplaced child will stay so, and sets when to look again. */
+/* Decides whether an unplaced child will stay so, and sets when to check again. */
 static enum verdict judge_placement(struct request *request, struct waiting *waiting,
                                     enum verdict verdict)
 {
@@ -189,9 +190,9 @@ static void extend_timeout(const struct request *request, struct waiting *waitin
     bool stops = child->state == BROOD__CHILD_STATE__STOPPING && !child->unkillable;
 
     if (starts && waiting->first_fencing_token == 0) waiting->first_fencing_token = fencing_token;
-    if (waiting->patient && stops && waiting->first_fencing_token == 0)
+    if (waiting->auto_timeout && stops && waiting->first_fencing_token == 0)
         waiting->deadline_ms = MIN(until_ms, last_ms);
-    bool is_own = waiting->patient && starts && fencing_token == waiting->first_fencing_token;
+    bool is_own = waiting->auto_timeout && starts && fencing_token == waiting->first_fencing_token;
     waiting->limit_ms = is_own ? last_ms : waiting->deadline_ms;
 }
 
@@ -207,7 +208,7 @@ static enum verdict judge_stability(struct request *request, struct waiting *wai
     }
     if (waiting->fencing_token != child_fencing_token(child)) {
         uint64_t wall_ms = clock_wall_ms();
-        uint64_t before_ms = waiting->looked || wall_ms < child->started_at_ms
+        uint64_t before_ms = waiting->checked || wall_ms < child->started_at_ms
                                  ? 0
                                  : MIN(wall_ms - child->started_at_ms, stable_ms);
         waiting->fencing_token = child_fencing_token(child);
@@ -218,15 +219,15 @@ static enum verdict judge_stability(struct request *request, struct waiting *wai
     return VERDICT_NOT_YET;
 }
 
-static void answer_changed(struct request *request, const struct waiting *waiting)
+static void respond_changed(struct request *request, const struct waiting *waiting)
 {
     response_problem(request, FAULT_CONFLICT, "",
                      "'%s' was changed by another request before this one had what it waited for",
                      waiting->name);
 }
 
-/* Looks at the child; answers, or goes on waiting. */
-static void look(struct request *request, enum wake_reason reason)
+/* Checks the child; responds, or keeps waiting. */
+static void check_child(struct request *request, enum wake_reason reason)
 {
     struct waiting *waiting = request->data;
     (void)reason;
@@ -239,11 +240,11 @@ static void look(struct request *request, enum wake_reason reason)
     }
     bool same = found != NULL && found->create_index == waiting->create_index;
     bool held = same && !state_may_place(state, found, NULL, 0); /* which is temporary */
-    struct child_view view = child_view_take(state, same ? found : NULL);
+    struct child_view view = child_view_acquire(state, same ? found : NULL);
     request_read_unlock(request);
     struct child_record *child = view.child;
     if (child == NULL) {
-        answer_gone(request, waiting);
+        respond_gone(request, waiting);
         return;
     }
     extend_timeout(request, waiting, child);
@@ -251,17 +252,17 @@ static void look(struct request *request, enum wake_reason reason)
     if (held && verdict == VERDICT_UNPLACED) verdict = VERDICT_NOT_YET;
     verdict = judge_placement(request, waiting, verdict);
     if (verdict == VERDICT_REACHED) verdict = judge_stability(request, waiting, child);
-    waiting->looked = true;
+    waiting->checked = true;
     if (waiting->generation != 0 && child->generation != waiting->generation) {
-        answer_changed(request, waiting);
+        respond_changed(request, waiting);
     } else if (verdict == VERDICT_REACHED) {
         waiting->reached(request, waiting->status);
     } else if (verdict == VERDICT_NEVER ||
                http_thread_now_ms(request->thread) >= waiting->limit_ms) {
-        answer_not_reached(request, waiting, child, view.node, verdict == VERDICT_NEVER);
+        respond_not_reached(request, waiting, child, view.node, verdict == VERDICT_NEVER);
     } else {
         request->waiter.after = request->shown_index;
-        request_wait(request, look);
+        request_wait(request, check_child);
     }
     child_view_clear(&view);
 }
@@ -269,7 +270,7 @@ static void look(struct request *request, enum wake_reason reason)
 void child_wait_start(struct request *request, const struct child_record *written, unsigned status,
                       void (*reached)(struct request *request, unsigned status))
 {
-    g_assert(child_wait_is_asked(request));
+    g_assert(child_wait_is_requested(request));
     struct waiting *waiting = request->data;
     waiting->name = request->arguments[0];
     waiting->status = status;
@@ -283,5 +284,5 @@ void child_wait_start(struct request *request, const struct child_record *writte
         (struct waiter_interest){.kind = WAITER_CHILD, .name = waiting->name, .state = -1};
     waiting->began_ms = http_thread_now_ms(request->thread);
     waiting->deadline_ms = waiting->began_ms + waiting->timeout_ms;
-    look(request, WAKE_EVENT);
+    check_child(request, WAKE_EVENT);
 }

@@ -23,7 +23,7 @@ bool child_interest(struct request *request, struct waiter_interest *interest)
     return true;
 }
 
-void children_answer_none(struct request *request, const char *name)
+void children_respond_not_found(struct request *request, const char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
 
@@ -32,12 +32,12 @@ void children_answer_none(struct request *request, const char *name)
     response_fault(request, &fault);
 }
 
-static void answer_current(struct request *request, unsigned status)
+static void respond_current(struct request *request, unsigned status)
 {
     const struct state *state = request_read_lock(request);
-    struct child_view view = child_view_take(state, state_child(state, request->arguments[0]));
+    struct child_view view = child_view_acquire(state, state_child(state, request->arguments[0]));
     request_read_unlock(request);
-    if (view.child == NULL) children_answer_none(request, request->arguments[0]);
+    if (view.child == NULL) children_respond_not_found(request, request->arguments[0]);
     else response_child(request, status, view, render_child);
 }
 
@@ -54,7 +54,7 @@ static void explain(struct request *request)
         scheduler_free(scheduler);
     }
     request_read_unlock(request);
-    if (placing == NULL) children_answer_none(request, request->arguments[0]);
+    if (placing == NULL) children_respond_not_found(request, request->arguments[0]);
     else response_message(request, MHD_HTTP_OK, &placing->base);
 }
 
@@ -63,13 +63,13 @@ void children_get(struct request *request)
     bool explained = false;
     if (!request_flag(request, "explain", &explained)) return;
     if (explained) explain(request);
-    else answer_current(request, MHD_HTTP_OK);
+    else respond_current(request, MHD_HTTP_OK);
 }
 
 /* ------------------------------------------------------------------ all */
 
 /* Records per hold of the read lock. */
-#define LOOK_AT_ONCE 1000
+#define SCAN_BATCH 1000
 
 struct scan {
     const struct state *state;
@@ -77,7 +77,7 @@ struct scan {
     const Brood__Token *token;
     bool fetch_failed; /* only those that run on without their new artifacts */
     GArray *found;     /* struct child_view */
-    size_t looked_at;
+    size_t scanned;
     const char *last; /* borrowed from the state; copied before the lock is given up */
     bool end;
 };
@@ -87,7 +87,7 @@ static bool scan_child(const struct child_record *child, void *data)
     struct scan *scan = data;
     const struct waiter_interest *filter = scan->filter;
 
-    if (scan->looked_at++ == LOOK_AT_ONCE) {
+    if (scan->scanned++ == SCAN_BATCH) {
         scan->end = false;
         return false;
     }
@@ -106,7 +106,7 @@ static bool scan_child(const struct child_record *child, void *data)
         (child->rare->prefetch == NULL || child->rare->prefetch->trouble == NULL))
         return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    struct child_view view = child_view_take(scan->state, child);
+    struct child_view view = child_view_acquire(scan->state, child);
     g_array_append_val(scan->found, view);
     return true;
 }
@@ -183,23 +183,23 @@ void children_list(struct request *request)
         g_array_unref(found);
     }
     request->shown_index = index; /* what came later may be missing from the first part */
-    list_answer(&list);
+    list_respond(&list);
 }
 
 /* ------------------------------------------------------------------ write */
 
 /* Without ?wait, the body, the ETag and the index are those that this write left, whatever others
  * have changed since. */
-static void answer_written(struct request *request, unsigned status,
-                           const struct apply_result *result)
+static void respond_written(struct request *request, unsigned status,
+                            const struct apply_result *result)
 {
-    if (child_wait_is_asked(request)) {
-        child_wait_start(request, result->child, status, answer_current);
+    if (child_wait_is_requested(request)) {
+        child_wait_start(request, result->child, status, respond_current);
     } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
         response_problem(request, FAULT_NOT_FOUND, "", "there is no child '%s' any more",
                          request->arguments[0]);
     } else {
-        struct child_view view = child_view_take(request_read_lock(request), result->child);
+        struct child_view view = child_view_acquire(request_read_lock(request), result->child);
         request_read_unlock(request);
         request->shown_index = result->revision;
         request->etag = view.child->modify_index;
@@ -214,7 +214,7 @@ static void answer_written(struct request *request, unsigned status,
 static void put_done(struct request *request, struct apply_result *result)
 {
     if (request->dry_run) response_message(request, MHD_HTTP_OK, result->plan->pdata[0]);
-    else answer_written(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
+    else respond_written(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
 /* Must come before spec_canonicalise, after which an explicit "default" looks like no supervisor.
@@ -231,7 +231,7 @@ static bool check_supervisor(const Brood__ChildSpec *spec, const char *superviso
 }
 
 /* The body as a valid, canonical spec. `name` and `supervisor` are what the path says, or NULL.
- * Returns NULL after answering with a problem. */
+ * Returns NULL after responding with a problem. */
 static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
                                      const char *supervisor)
 {
@@ -276,7 +276,7 @@ static void create_done(struct request *request, struct apply_result *result)
         response_problem(request, FAULT_NOT_FOUND, "", "the child '%s' was started, and has gone",
                          request->arguments[0]);
     } else {
-        answer_written(request, MHD_HTTP_CREATED, result);
+        respond_written(request, MHD_HTTP_CREATED, result);
     }
 }
 
@@ -297,12 +297,12 @@ void children_create(struct request *request)
 
 static void action_done(struct request *request, struct apply_result *result)
 {
-    answer_written(request, MHD_HTTP_OK, result);
+    respond_written(request, MHD_HTTP_OK, result);
 }
 
 static void delete_done(struct request *request, struct apply_result *result)
 {
-    if (!child_wait_is_asked(request))
+    if (!child_wait_is_requested(request))
         response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, "delete");
     else if (result->child == NULL) response_empty(request, MHD_HTTP_NO_CONTENT);
     else child_wait_start(request, NULL, MHD_HTTP_NO_CONTENT, response_empty);
@@ -310,14 +310,14 @@ static void delete_done(struct request *request, struct apply_result *result)
 
 static void act(struct request *request, Brood__ChildRequest__Kind kind, char *node, char *signal)
 {
-    Brood__ChildRequest asked = BROOD__CHILD_REQUEST__INIT;
+    Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
     Brood__Condition condition;
-    if (!request_condition(request, &condition, &asked.condition)) return;
-    asked.name = (char *)request->arguments[0];
-    asked.kind = kind;
-    asked.node = node;
-    asked.signal = signal;
-    request_write(request, COMMAND(CHILD_REQUEST, .child_request = &asked),
+    if (!request_condition(request, &condition, &command.condition)) return;
+    command.name = (char *)request->arguments[0];
+    command.kind = kind;
+    command.node = node;
+    command.signal = signal;
+    request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
                   kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? delete_done : action_done);
 }
 

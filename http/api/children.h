@@ -4,9 +4,9 @@
 
 #include "http/request.h"
 
-/* Answers 404, with a did-you-mean. */
-void children_answer_none(struct request *request, const char *name);
-/* Reads ?state into `*state`: a Brood__ChildState, or -1 for any. False after answering with a
+/* Responds with 404, with a did-you-mean. */
+void children_respond_not_found(struct request *request, const char *name);
+/* Reads ?state into `*state`: a Brood__ChildState, or -1 for any. False after responding with a
  * problem. */
 bool children_parse_state(struct request *request, int *state);
 

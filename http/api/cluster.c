@@ -157,9 +157,9 @@ void cluster_trace(struct request *request)
 
 /* ------------------------------------------------------------------ servers */
 
-static void server_answer(struct request *request, unsigned status, uint64_t id)
+static void respond_server(struct request *request, unsigned status, uint64_t id)
 {
-    Brood__Server answer = BROOD__SERVER__INIT;
+    Brood__Server response = BROOD__SERVER__INIT;
     const struct state *state = request_read_lock(request);
     const Brood__ServerRecord *server = state_find_server(state, id);
     struct server_peer peers[PEERS_MAX];
@@ -169,29 +169,29 @@ static void server_answer(struct request *request, unsigned status, uint64_t id)
     g_autofree char *http = server == NULL ? NULL : g_strdup(server->http);
     request_read_unlock(request);
 
-    MESSAGE_SET(&answer, id, id);
-    answer.raft = raft;
-    answer.http = http;
-    answer.role = (char *)(peer == NULL ? "spare" : peer->role);
-    answer.has_reachable = peer != NULL;
-    answer.reachable = peer != NULL && peer->reachable;
-    response_message(request, status, &answer.base);
+    MESSAGE_SET(&response, id, id);
+    response.raft = raft;
+    response.http = http;
+    response.role = (char *)(peer == NULL ? "spare" : peer->role);
+    response.has_reachable = peer != NULL;
+    response.reachable = peer != NULL && peer->reachable;
+    response_message(request, status, &response.base);
 }
 
-static bool check_server(struct request *request, const Brood__ServerRequest *asked)
+static bool check_server(struct request *request, const Brood__ServerRequest *body)
 {
     struct fault fault = {.code = FAULT_NONE};
 
-    if (!asked->has_id || asked->id < 1 || asked->id > G_MAXINT32) {
+    if (!body->has_id || body->id < 1 || body->id > G_MAXINT32) {
         fault_set(&fault, FAULT_INVALID, "/id", "'id' must lie between 1 and %d", G_MAXINT32);
-    } else if (asked->raft == NULL || !address_is_reachable(asked->raft)) {
+    } else if (body->raft == NULL || !address_is_reachable(body->raft)) {
         fault_set(&fault, FAULT_INVALID, "/raft",
                   "'raft' must be host:port, such as 10.0.0.1:4701");
-    } else if (asked->http == NULL || !address_is_reachable(asked->http)) {
+    } else if (body->http == NULL || !address_is_reachable(body->http)) {
         fault_set(&fault, FAULT_INVALID, "/http", "'http' must be host:port");
-    } else if (strcmp(asked->raft, asked->http) == 0) {
+    } else if (strcmp(body->raft, body->http) == 0) {
         fault_set(&fault, FAULT_INVALID, "/raft", "'raft' is the same as 'http'");
-    } else if (asked->token != NULL && (*asked->token == '\0' || strlen(asked->token) > 64)) {
+    } else if (body->token != NULL && (*body->token == '\0' || strlen(body->token) > 64)) {
         fault_set(&fault, FAULT_INVALID, "/token", "'token' must be 1 to 64 bytes");
     } else {
         return true;
@@ -202,7 +202,7 @@ static bool check_server(struct request *request, const Brood__ServerRequest *as
 static void add_done(struct request *request, struct apply_result *result)
 {
     if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else server_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
+    else respond_server(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
 }
 
 /* A joining server sends its directory token and may run a later release, so its request is decoded
@@ -210,25 +210,25 @@ static void add_done(struct request *request, struct apply_result *result)
 static Brood__ServerRequest *decode_server_request(struct request *request)
 {
     const ProtobufCMessageDescriptor *type = &brood__server_request__descriptor;
-    Brood__ServerRequest *asked = request_decode_tolerant(request, type);
-    if (asked == NULL || asked->token != NULL) return asked;
-    message_free(asked);
+    Brood__ServerRequest *body = request_decode_tolerant(request, type);
+    if (body == NULL || body->token != NULL) return body;
+    message_free(body);
     return request_decode(request, type);
 }
 
 void cluster_add_server(struct request *request)
 {
     Brood__AddServer add = BROOD__ADD_SERVER__INIT;
-    message_autofree Brood__ServerRequest *asked = decode_server_request(request);
+    message_autofree Brood__ServerRequest *body = decode_server_request(request);
 
-    if (asked == NULL) return;
-    if (check_server(request, asked)) {
-        request->number = add.id = asked->id;
-        add.raft = asked->raft;
-        add.http = asked->http;
-        add.token = asked->token;
-        add.has_replaces = asked->replaces != 0;
-        add.replaces = asked->replaces;
+    if (body == NULL) return;
+    if (check_server(request, body)) {
+        request->number = add.id = body->id;
+        add.raft = body->raft;
+        add.http = body->http;
+        add.token = body->token;
+        add.has_replaces = body->replaces != 0;
+        add.replaces = body->replaces;
         request_write(request, COMMAND(ADD_SERVER, .add_server = &add), add_done);
     }
 }
@@ -279,7 +279,7 @@ static void remove_done(struct request *request, struct apply_result *result)
 {
     (void)result;
     if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else server_answer(request, MHD_HTTP_ACCEPTED, request->number);
+    else respond_server(request, MHD_HTTP_ACCEPTED, request->number);
 }
 
 static void propose_removal(struct request *request)

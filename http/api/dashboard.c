@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-static void answer_file(struct request *request, const struct web_file *file)
+static void respond_file(struct request *request, const struct web_file *file)
 {
     const char *known = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool same = known != NULL && strstr(known, file->etag) != NULL;
@@ -21,7 +21,7 @@ static void answer_file(struct request *request, const struct web_file *file)
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
     MHD_add_response_header(response, "Referrer-Policy", "no-referrer");
     MHD_add_response_header(response, "X-Frame-Options", "DENY");
-    request_answer(request, same ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, response);
+    request_respond(request, same ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, response);
 }
 
 void dashboard_file(struct request *request)
@@ -29,11 +29,11 @@ void dashboard_file(struct request *request)
     const char *name = request->arguments[0] != NULL ? request->arguments[0] : "";
     const struct web_file *file = web_file_find(name);
 
-    if (file != NULL) answer_file(request, file);
+    if (file != NULL) respond_file(request, file);
     else response_problem(request, FAULT_NOT_FOUND, "", "there is no route '/%s'", name);
 }
 
 void dashboard_openapi(struct request *request)
 {
-    answer_file(request, web_file_find("openapi.json"));
+    respond_file(request, web_file_find("openapi.json"));
 }

@@ -14,7 +14,7 @@
 
 #define TAIL_LINES 20
 #define TAIL_BYTES 4096
-#define TAILS_MS 2000 /* for all of one answer: a dead node must not hold it up */
+#define TAILS_MS 2000 /* for all of one response: a dead node must not hold it up */
 
 /* ------------------------------------------------------------------ rendering */
 
@@ -66,7 +66,7 @@ struct showing {
     deployment_shown shown;
     Brood__ApplyResponse *applied; /* or NULL */
     Brood__Deployment *message;
-    size_t asked;      /* of its failing children */
+    size_t next_tail;  /* an index into its failing children */
     uint64_t until_ms; /* of the wait, and then of the reading of output */
 };
 
@@ -81,15 +81,15 @@ static void showing_free(void *data)
 
 static void read_next_tail(struct request *request);
 
-static void on_tail(const struct client_response *answer, void *data)
+static void on_tail(const struct client_response *response, void *data)
 {
     struct request *request = data;
     if (g_steal_pointer(&request->call) == NULL) return; /* cancelled */
     const struct showing *showing = request->data;
-    size_t size = MIN(answer->size, TAIL_BYTES);
-    if (answer->outcome == CLIENT_RESPONDED && answer->status == MHD_HTTP_OK) {
-        showing->message->failing[showing->asked - 1]->log_tail =
-            g_utf8_make_valid(answer->body + answer->size - size, (gssize)size);
+    size_t size = MIN(response->size, TAIL_BYTES);
+    if (response->outcome == CLIENT_RESPONDED && response->status == MHD_HTTP_OK) {
+        showing->message->failing[showing->next_tail - 1]->log_tail =
+            g_utf8_make_valid(response->body + response->size - size, (gssize)size);
     }
     read_next_tail(request);
 }
@@ -98,15 +98,16 @@ static void read_next_tail(struct request *request)
 {
     struct showing *showing = request->data;
     uint64_t now_ms = http_thread_now_ms(request->thread);
-    while (showing->asked < showing->message->n_failing && now_ms < showing->until_ms) {
-        const Brood__FailingChild *failing = showing->message->failing[showing->asked++];
+    while (showing->next_tail < showing->message->n_failing && now_ms < showing->until_ms) {
+        const Brood__FailingChild *failing = showing->message->failing[showing->next_tail++];
         g_autofree char *path =
             g_strdup_printf("/v1/children/%s/logs?stream=both&tail=%d&epoch=%" G_GUINT64_FORMAT,
                             failing->name, TAIL_LINES, failing->epoch);
         struct client_request call = {.timeout_ms = showing->until_ms - now_ms,
                                       .body_size_max = LIMIT_OUTPUT_CHILD_BYTES,
                                       .done = on_tail};
-        if (failing->node != NULL && logs_ask_agent(request, failing->node, path, call)) return;
+        if (failing->node != NULL && logs_fetch_from_agent(request, failing->node, path, call))
+            return;
     }
     showing->shown(request, showing->message, showing->applied);
 }
@@ -119,12 +120,12 @@ static struct waiter_interest interest_in(const char *id)
                                     .topics = 1u << BROOD__EVENT__TOPIC__DEPLOYMENT};
 }
 
-static bool answer_none(struct request *request, const char *id)
+static bool respond_not_found(struct request *request, const char *id)
 {
     return response_problem(request, FAULT_NOT_FOUND, "", "there is no deployment '%s'", id);
 }
 
-static void look(struct request *request, enum wake_reason reason)
+static void check_deployment(struct request *request, enum wake_reason reason)
 {
     struct showing *showing = request->data;
     const struct state *state = request_read_lock(request);
@@ -137,9 +138,9 @@ static void look(struct request *request, enum wake_reason reason)
         request->waiter.interest = interest_in(showing->id);
         request->waiter.after = request->shown_index;
         request->waiter.deadline_ms = showing->until_ms;
-        request_wait(request, look);
+        request_wait(request, check_deployment);
     } else if (showing->message == NULL) {
-        answer_none(request, showing->id);
+        respond_not_found(request, showing->id);
     } else {
         showing->until_ms = http_thread_now_ms(request->thread) + TAILS_MS;
         read_next_tail(request);
@@ -154,11 +155,11 @@ void deployment_show(struct request *request, uint64_t number, uint64_t wait_ms,
                               .shown = shown,
                               .until_ms = http_thread_now_ms(request->thread) + wait_ms};
     request_set_data(request, g_memdup2(&showing, sizeof showing), showing_free);
-    look(request, wait_ms > 0 ? WAKE_EVENT : WAKE_TIME);
+    check_deployment(request, wait_ms > 0 ? WAKE_EVENT : WAKE_TIME);
 }
 
-static void answer(struct request *request, const Brood__Deployment *deployment,
-                   const Brood__ApplyResponse *applied)
+static void respond(struct request *request, const Brood__Deployment *deployment,
+                    const Brood__ApplyResponse *applied)
 {
     (void)applied;
     response_message(request, MHD_HTTP_OK, &deployment->base);
@@ -167,7 +168,7 @@ static void answer(struct request *request, const Brood__Deployment *deployment,
 static bool read_number(struct request *request, uint64_t *number)
 {
     *number = deployment_number(request->arguments[0]);
-    return *number != 0 || answer_none(request, request->arguments[0]);
+    return *number != 0 || respond_not_found(request, request->arguments[0]);
 }
 
 bool deployment_interest(struct request *request, struct waiter_interest *interest)
@@ -179,7 +180,7 @@ bool deployment_interest(struct request *request, struct waiter_interest *intere
 void deployments_get(struct request *request)
 {
     uint64_t number;
-    if (read_number(request, &number)) deployment_show(request, number, 0, answer, NULL);
+    if (read_number(request, &number)) deployment_show(request, number, 0, respond, NULL);
 }
 
 /* ------------------------------------------------------------------ the list */
@@ -243,40 +244,41 @@ void deployments_list(struct request *request)
                           list.after != NULL ? deployment_number(list.after) : UINT64_MAX, list_one,
                           &listing);
     request_read_unlock(request);
-    list_answer(&list);
+    list_respond(&list);
 }
 
 /* ------------------------------------------------------------------ requests */
 
 static void request_done(struct request *request, struct apply_result *result)
 {
-    deployment_show(request, result->deployment, 0, answer, NULL);
+    deployment_show(request, result->deployment, 0, respond, NULL);
 }
 
-static void ask(struct request *request, Brood__DeploymentRequest__Kind kind)
+static void write_request(struct request *request, Brood__DeploymentRequest__Kind kind)
 {
-    Brood__DeploymentRequest asked = BROOD__DEPLOYMENT_REQUEST__INIT;
-    if (!request_check_empty(request) || !read_number(request, &asked.deployment)) return;
-    asked.kind = kind;
-    request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &asked), request_done);
+    Brood__DeploymentRequest command = BROOD__DEPLOYMENT_REQUEST__INIT;
+    if (!request_check_empty(request) || !read_number(request, &command.deployment)) return;
+    command.kind = kind;
+    request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &command),
+                  request_done);
 }
 
 void deployments_pause(struct request *request)
 {
-    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE);
+    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE);
 }
 
 void deployments_resume(struct request *request)
 {
-    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME);
+    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME);
 }
 
 void deployments_abort(struct request *request)
 {
-    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT);
+    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT);
 }
 
 void deployments_rollback(struct request *request)
 {
-    ask(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
+    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
 }

@@ -18,7 +18,8 @@
 #define EVENTS_AT_ONCE 256
 #define BLOCK_BYTES 16384
 /* With more streams than this, each waits a moment before it sends. One write then carries a
- * child's creation, placement and start, and its agent is not answered behind all the onlookers. */
+ * child's creation, placement and start, and its agent does not wait behind all the event streams.
+ */
 #define STREAMS_AT_ONCE 16
 #define GATHER_MS 20
 
@@ -34,9 +35,9 @@ struct stream {
 
 /* ------------------------------------------------------------------ filling */
 
-/* Appends references to the next events that are asked for, whole commands at a time. False: some
+/* Appends references to the next events that are requested, whole commands at a time. False: some
  * have gone from the ring unseen. */
-static bool take_events(struct request *request, struct stream *stream, GPtrArray *events)
+static bool collect_events(struct request *request, struct stream *stream, GPtrArray *events)
 {
     struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
                                        .topics = stream->topics};
@@ -81,7 +82,7 @@ static void fill(struct request *request, struct stream *stream)
 
     g_string_truncate(stream->out, 0);
     stream->sent = 0;
-    if (!take_events(request, stream, events)) { /* too slow */
+    if (!collect_events(request, stream, events)) { /* too slow */
         if (stream->sse) g_string_append(stream->out, ": too slow, events were missed\n\n");
         stream->over = true;
         return;
@@ -126,7 +127,7 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
     struct stream *stream = request->data;
     (void)position;
 
-    if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (request->disconnected) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (stream->sent == stream->out->len && !stream->over) fill(request, stream);
     if (request->caller.denial != NULL) return MHD_CONTENT_READER_END_WITH_ERROR;
     size_t size = MIN(size_max, stream->out->len - stream->sent);
@@ -140,7 +141,7 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
     return 0;
 }
 
-/* ------------------------------------------------------------------ asking */
+/* ------------------------------------------------------------------ the request */
 
 static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
 {
@@ -199,9 +200,9 @@ static void free_stream(void *data)
     g_free(stream);
 }
 
-static void answer_stream(struct request *request, const struct stream *asked)
+static void respond_stream(struct request *request, const struct stream *filter)
 {
-    struct stream *stream = g_memdup2(asked, sizeof *asked);
+    struct stream *stream = g_memdup2(filter, sizeof *filter);
 
     stream->thread = request->thread;
     stream->thread->event_streams += 1;
@@ -236,7 +237,7 @@ static void open_stream(struct request *request)
         return;
     }
     stream.index = has_after ? after : oldest;
-    answer_stream(request, &stream);
+    respond_stream(request, &stream);
 }
 
 void events_get(struct request *request)
@@ -279,7 +280,7 @@ void children_events(struct request *request)
     }
     request_read_unlock(request);
     if (!known && events->len == 0) {
-        children_answer_none(request, name);
+        children_respond_not_found(request, name);
         return;
     }
     struct list list;
@@ -288,5 +289,5 @@ void children_events(struct request *request)
         g_autofree char *text = render_event(events->pdata[i - 1], &size);
         list_add(&list, NULL, text, size);
     }
-    list_answer(&list);
+    list_respond(&list);
 }

@@ -21,7 +21,7 @@ static Brood__Generation *generation_at(const GArray *all, guint position)
     return message;
 }
 
-static void answer(struct request *request, const struct child_record *child, uint64_t number)
+static void respond(struct request *request, const struct child_record *child, uint64_t number)
 {
     g_autoptr(GArray) all = child_generations(child);
     uint64_t oldest = child->generation + 1 - all->len;
@@ -32,7 +32,7 @@ static void answer(struct request *request, const struct child_record *child, ui
             message_autofree Brood__Generation *generation = generation_at(all, i);
             list_add_message(&list, NULL, &generation->base);
         }
-        list_answer(&list);
+        list_respond(&list);
     } else if (number >= oldest && number <= child->generation) {
         message_autofree Brood__Generation *generation =
             generation_at(all, (guint)(child->generation - number));
@@ -53,7 +53,7 @@ void generations_get(struct request *request)
         state_child(request_read_lock(request), request->arguments[0]);
     struct child_record *child = found != NULL ? child_ref(found) : NULL;
     request_read_unlock(request);
-    if (child == NULL) children_answer_none(request, request->arguments[0]);
-    else answer(request, child, number);
+    if (child == NULL) children_respond_not_found(request, request->arguments[0]);
+    else respond(request, child, number);
     child_unref(child);
 }

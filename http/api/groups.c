@@ -64,7 +64,7 @@ void groups_list(struct request *request)
     listing.state = request_read_lock(request);
     state_each_group(listing.state, list.after, list_one, &listing);
     request_read_unlock(request);
-    list_answer(&list);
+    list_respond(&list);
 }
 
 /* ------------------------------------------------------------------ one */
@@ -89,7 +89,7 @@ static bool scan_member(const struct child_record *child, void *data)
 
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    struct child_view member = child_view_take(scan->state, child);
+    struct child_view member = child_view_acquire(scan->state, child);
     g_array_append_val(scan->found, member);
     return scan->found->len < scan->room;
 }
@@ -114,7 +114,7 @@ void groups_get(struct request *request)
         list_add(&list, member->child->name, text, size);
     }
     if (members > 0) {
-        list_answer(&list);
+        list_respond(&list);
     } else {
         list_clear(&list);
         response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);

@@ -44,8 +44,8 @@ route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blo
     agents_blob;
 route_interest blobs_interest;
 bool blobs_receive(struct request *request, struct fault *fault);
-/* Answers with the record of the blob in the path. */
-void blobs_answer(struct request *request, unsigned status);
+/* Responds with the record of the blob in the path. */
+void blobs_respond(struct request *request, unsigned status);
 /* snapshot.c */
 route_handler snapshot_get;
 /* tokens.c */

@@ -32,26 +32,26 @@ const char *log_place_of(const struct state *state, const struct child_record *c
     return node_of_child(child);
 }
 
-enum log_turn log_place_next(const struct state *state, const char *name, uint64_t created,
+enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next)
 {
     const struct child_record *child = state_child(state, name);
     const struct events *ring = state_events(state);
     bool same = child != NULL && child->create_index == created;
 
-    if (same && child->epoch <= epoch) return LOG_TURN_NONE; /* as nearly always */
+    if (same && child->epoch <= epoch) return LOG_NEXT_NONE; /* as nearly always */
     for (uint64_t position = events_after(ring, MAX(created, epoch));
          position < events_end_position(ring); position++) {
         const struct event *event = events_at(ring, position);
         if (!is_about(event, name)) continue;
         if (event->epoch > epoch && event->incarnation > 0 && node_of_event(event) != NULL) {
             *next = (struct log_place){event->epoch, node_of_event(event)};
-            return LOG_TURN_EPOCH;
+            return LOG_NEXT_EPOCH;
         }
-        if (event->state < 0) return LOG_TURN_REMOVED;
+        if (event->state < 0) return LOG_NEXT_REMOVED;
     }
-    if (!same) return LOG_TURN_REMOVED; /* and the event has gone from the ring */
-    if (child->incarnation == 0 || node_of_child(child) == NULL) return LOG_TURN_NONE;
+    if (!same) return LOG_NEXT_REMOVED; /* and the event has gone from the ring */
+    if (child->incarnation == 0 || node_of_child(child) == NULL) return LOG_NEXT_NONE;
     *next = (struct log_place){child->epoch, node_of_child(child)};
-    return LOG_TURN_EPOCH;
+    return LOG_NEXT_EPOCH;
 }

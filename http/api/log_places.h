@@ -12,10 +12,10 @@
 const char *log_place_of(const struct state *state, const struct child_record *child,
                          uint64_t epoch);
 
-enum log_turn {
-    LOG_TURN_NONE,    /* there is no later epoch yet */
-    LOG_TURN_EPOCH,   /* one has been started: its place is set */
-    LOG_TURN_REMOVED, /* the child is gone; a new one of its name does not count */
+enum log_next {
+    LOG_NEXT_NONE,    /* there is no later epoch yet */
+    LOG_NEXT_EPOCH,   /* one has been started: its place is set */
+    LOG_NEXT_REMOVED, /* the child is gone; a new one of its name does not count */
 };
 struct log_place {
     uint64_t epoch;
@@ -23,7 +23,7 @@ struct log_place {
 };
 /* What came after `epoch` of the child `name` that was created at the index `created`. Short-lived
  * epochs are not passed over, as long as the events reach back to them. */
-enum log_turn log_place_next(const struct state *state, const char *name, uint64_t created,
+enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next);
 
 #endif

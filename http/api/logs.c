@@ -1,7 +1,8 @@
 /* logs.c — a child's output, proxied from its node's agent at the reader's pace.
  *
- * ?follow goes with the child from node to node. An agent ends its answer when an epoch is over and
- * all of its output is sent; the server then asks the next epoch's node, from the first line on. */
+ * ?follow goes with the child from node to node. An agent ends its response when an epoch is over
+ * and all of its output is sent; the server then reads from the next epoch's node, from the first
+ * line on. */
 #include "http/api/logs.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
@@ -15,8 +16,8 @@
 #define LINE_BYTES ((size_t)16 * 1024)    /* of one server-sent event; longer lines are split */
 #define BLOCK_BYTES 16384
 #define CONNECT_MS 2000
-#define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is taken for lost */
-#define RETRY_MS 1000   /* before an agent is asked again whose connection broke */
+#define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is considered lost */
+#define RETRY_MS 1000   /* before a broken connection to an agent is retried */
 #define TAIL_DEFAULT 100
 #define TAIL_ALL 1000000000
 
@@ -26,19 +27,19 @@ struct log_stream {
     GString *out;     /* to send */
     size_t sent;      /* of `out` */
     GString *line;    /* the beginning of a line whose end has not come; SSE only */
-    GString *problem; /* the body of an answer that is no success */
+    GString *problem; /* the body of a response that is no success */
 
-    char *node, *path;    /* whose agent is asked, and for what */
-    uint64_t asked_epoch; /* 0: none was asked for */
-    bool may_be_empty;    /* its answer begins before anything has come */
-    bool follows_epochs;  /* follows from epoch to epoch */
-    bool until_end;       /* … until the child has completed or failed */
+    char *node, *path;        /* of the request to the agent */
+    uint64_t requested_epoch; /* 0: none was requested */
+    bool may_be_empty;        /* its response begins before anything has come */
+    bool follows_epochs;      /* follows from epoch to epoch */
+    bool until_end;           /* … until the child has completed or failed */
     bool timestamps, positions;
-    uint64_t created, epoch; /* which child, and what has been asked for of it */
+    uint64_t created, epoch; /* which child, and what has been requested of it */
     bool received;           /* something has come from this agent */
     bool in_line;            /* … that ended within a line */
     bool lost;               /* its connection broke: it comes back, or the child runs elsewhere */
-    uint64_t retry_ms;       /* … and is asked for again at this time */
+    uint64_t retry_ms;       /* … and is requested again at this time */
     bool moved;              /* the child has moved on: what comes now is the rest */
     uint64_t heard_ms;       /* … and came last at this time */
 };
@@ -76,7 +77,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
     size_t size = MIN(size_max, log->out->len - log->sent);
     (void)position;
 
-    if (request->client_gone) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (request->disconnected) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (size > 0) {
         memcpy(out, log->out->str + log->sent, size);
         log->sent += size;
@@ -96,7 +97,7 @@ static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_ma
 
 static void follow_child(struct request *request, enum wake_reason reason);
 
-static void start_answer(struct request *request, struct log_stream *log)
+static void start_response(struct request *request, struct log_stream *log)
 {
     log->started = true;
     response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
@@ -118,7 +119,7 @@ static void on_header(struct client_call *call, const char *line, void *data)
         request_resume(request);
     }
     log->lost = false;
-    if (!log->started && log->may_be_empty) start_answer(request, log);
+    if (!log->started && log->may_be_empty) start_response(request, log);
 }
 
 static bool on_body(struct client_call *call, const char *bytes, size_t size, void *data)
@@ -132,7 +133,7 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
             g_string_append_len(log->problem, bytes, (gssize)size);
         return true;
     }
-    if (!log->started) start_answer(request, log);
+    if (!log->started) start_response(request, log);
     if (log->out->len - log->sent > BUFFER_BYTES) {
         log->paused = true;
         return false;
@@ -145,22 +146,22 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
     return true;
 }
 
-/* The agent's answer has ended before anything of it was passed on. */
-static void answer_without_output(struct request *request, struct log_stream *log,
-                                  const struct client_response *answer)
+/* The agent's response has ended before anything of it was passed on. */
+static void respond_without_output(struct request *request, struct log_stream *log,
+                                   const struct client_response *response)
 {
-    if (answer->outcome != CLIENT_RESPONDED) {
+    if (response->outcome != CLIENT_RESPONDED) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the agent cannot be reached: %s",
-                         answer->error);
-    } else if (answer->status != MHD_HTTP_OK && answer->status != MHD_HTTP_NOT_FOUND) {
+                         response->error);
+    } else if (response->status != MHD_HTTP_OK && response->status != MHD_HTTP_NOT_FOUND) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the agent answered %u: %.200s",
-                         answer->status, log->problem->str);
-    } else if (log->asked_epoch > 0) {
+                         response->status, log->problem->str);
+    } else if (log->requested_epoch > 0) {
         response_problem(request, FAULT_NOT_FOUND, "/epoch",
                          "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'",
-                         log->node, log->asked_epoch, request->arguments[0]);
+                         log->node, log->requested_epoch, request->arguments[0]);
     } else if (log->follows_epochs) { /* it is about to be started there */
-        start_answer(request, log);
+        start_response(request, log);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "the agent has no output of '%s'",
                          request->arguments[0]);
@@ -172,7 +173,7 @@ static bool has_agent(const struct node_record *node)
     return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
 }
 
-static void log_done(const struct client_response *answer, void *data)
+static void log_done(const struct client_response *response, void *data)
 {
     struct request *request = data;
     struct log_stream *log = request->data;
@@ -180,10 +181,10 @@ static void log_done(const struct client_response *answer, void *data)
     if (request->call == NULL) return;
     request->call = NULL;
     if (!log->started) {
-        answer_without_output(request, log, answer);
+        respond_without_output(request, log, response);
         return;
     }
-    log->lost = answer->outcome != CLIENT_RESPONDED;
+    log->lost = response->outcome != CLIENT_RESPONDED;
     if (log->line->len > 0) append_line(log);
     if (log->follows_epochs) {
         log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
@@ -196,8 +197,8 @@ static void log_done(const struct client_response *answer, void *data)
     request_resume(request);
 }
 
-bool logs_ask_agent(struct request *request, const char *node_name, const char *path,
-                    struct client_request call)
+bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
+                           struct client_request call)
 {
     static const char *const headers[] = {"Accept: text/plain", NULL};
     const struct node_record *node =
@@ -221,10 +222,10 @@ bool logs_ask_agent(struct request *request, const char *node_name, const char *
 }
 
 /* An agent that was started again may listen elsewhere. False: its node is not known any more. */
-static bool ask_agent(struct request *request, const struct log_stream *log)
+static bool request_output(struct request *request, const struct log_stream *log)
 {
     struct client_request call = {.on_header = on_header, .on_body = on_body, .done = log_done};
-    return logs_ask_agent(request, log->node, log->path, call);
+    return logs_fetch_from_agent(request, log->node, log->path, call);
 }
 
 /* ------------------------------------------------------------------ from epoch to epoch */
@@ -241,22 +242,22 @@ static bool has_ended(const struct child_record *child)
            child->state == BROOD__CHILD_STATE__FAILED;
 }
 
-/* What comes after the epoch that was asked for last. Nodes that are no longer known are passed
+/* What comes after the epoch that was requested last. Nodes that are no longer known are passed
  * over. */
-static enum log_turn find_next_epoch(struct request *request, struct log_stream *log)
+static enum log_next find_next_epoch(struct request *request, struct log_stream *log)
 {
     const char *name = request->arguments[0];
     const struct state *state = shared_state_read(request->thread->plane->state);
     struct log_place next = {.epoch = log->epoch};
-    enum log_turn turn;
+    enum log_next outcome;
 
     do {
-        turn = log_place_next(state, name, log->created, next.epoch, &next);
-    } while (turn == LOG_TURN_EPOCH && !has_agent(state_node(state, next.node)));
-    if (turn == LOG_TURN_NONE && log->until_end && request->call == NULL && !log->lost &&
+        outcome = log_place_next(state, name, log->created, next.epoch, &next);
+    } while (outcome == LOG_NEXT_EPOCH && !has_agent(state_node(state, next.node)));
+    if (outcome == LOG_NEXT_NONE && log->until_end && request->call == NULL && !log->lost &&
         has_ended(state_child(state, name)))
-        turn = LOG_TURN_REMOVED;
-    if (turn == LOG_TURN_EPOCH && request->call == NULL) {
+        outcome = LOG_NEXT_REMOVED;
+    if (outcome == LOG_NEXT_EPOCH && request->call == NULL) {
         log->epoch = next.epoch;
         g_free(log->node);
         g_free(log->path);
@@ -269,7 +270,7 @@ static enum log_turn find_next_epoch(struct request *request, struct log_stream 
     }
     request->waiter.after = state_revision(state);
     shared_state_done(request->thread->plane->state);
-    return turn;
+    return outcome;
 }
 
 static void begin_epoch(struct request *request, struct log_stream *log)
@@ -277,11 +278,11 @@ static void begin_epoch(struct request *request, struct log_stream *log)
     if (log->line->len > 0) append_line(log);
     if (log->in_line && !log->sse) append(log, "\n", 1);
     log->received = log->in_line = log->moved = log->paused = false;
-    log->lost = !ask_agent(request, log);
+    log->lost = !request_output(request, log);
     log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
 }
 
-/* The child has moved on, and its former agent has not ended its answer yet. Is it lost? */
+/* The child has moved on, and its former agent has not ended its response yet. Is it lost? */
 static bool is_silent(struct log_stream *log, uint64_t now_ms)
 {
     if (!log->moved || log->paused) log->heard_ms = now_ms;
@@ -289,35 +290,36 @@ static bool is_silent(struct log_stream *log, uint64_t now_ms)
     return now_ms >= log->heard_ms + SILENCE_MS;
 }
 
-/* Something has happened to the child, its agent's answer has ended, or it is time to look again.
+/* Something has happened to the child, its agent's response has ended, or it is time to check
+ * again.
  */
 static void follow_child(struct request *request, enum wake_reason reason)
 {
     struct log_stream *log = request->data;
     uint64_t now_ms = http_thread_now_ms(request->thread);
-    enum log_turn turn = find_next_epoch(request, log);
+    enum log_next outcome = find_next_epoch(request, log);
     (void)reason;
 
     waiters_remove(request->thread->waiters, &request->waiter);
     request->waiter.deadline_ms = UINT64_MAX;
-    if (turn != LOG_TURN_NONE && request->call != NULL) {
+    if (outcome != LOG_NEXT_NONE && request->call != NULL) {
         if (is_silent(log, now_ms)) {
             request_cancel_call(request);
-            turn = find_next_epoch(request, log);
+            outcome = find_next_epoch(request, log);
         } else {
             request->waiter.deadline_ms = log->heard_ms + SILENCE_MS;
         }
     }
-    if (request->call == NULL && turn == LOG_TURN_REMOVED) {
+    if (request->call == NULL && outcome == LOG_NEXT_REMOVED) {
         log->over = true;
         request_resume(request);
         return;
     }
-    if (request->call == NULL && turn == LOG_TURN_EPOCH) {
+    if (request->call == NULL && outcome == LOG_NEXT_EPOCH) {
         begin_epoch(request, log);
     } else if (request->call == NULL && log->lost) {
         if (now_ms >= log->retry_ms) {
-            ask_agent(request, log);
+            request_output(request, log);
             log->retry_ms = now_ms + RETRY_MS;
         }
         request->waiter.deadline_ms = log->retry_ms;
@@ -338,21 +340,21 @@ static void free_log(void *data)
     g_free(log);
 }
 
-/* ------------------------------------------------------------------ asking */
+/* ------------------------------------------------------------------ the request */
 
-struct log_question {
+struct log_query {
     uint64_t tail, epoch;
     bool follow, until_end, timestamps, positions;
     uint64_t from_epoch, from_ms; /* the position to resume at; 0: none */
 };
 
 /* "812.1732304929123", as `positions` has it before a line. */
-static bool parse_position(const char *text, struct log_question *question, struct fault *fault)
+static bool parse_position(const char *text, struct log_query *query, struct fault *fault)
 {
     g_auto(GStrv) parts = g_strsplit(text != NULL ? text : "0.0", ".", 2);
     if (g_strv_length(parts) == 2 &&
-        g_ascii_string_to_unsigned(parts[0], 10, 0, G_MAXINT64, &question->from_epoch, NULL) &&
-        g_ascii_string_to_unsigned(parts[1], 10, 0, G_MAXINT64, &question->from_ms, NULL)) {
+        g_ascii_string_to_unsigned(parts[0], 10, 0, G_MAXINT64, &query->from_epoch, NULL) &&
+        g_ascii_string_to_unsigned(parts[1], 10, 0, G_MAXINT64, &query->from_ms, NULL)) {
         return true;
     }
     return fault_set(fault, FAULT_INVALID, "/from",
@@ -361,7 +363,7 @@ static bool parse_position(const char *text, struct log_question *question, stru
 }
 
 /* Validated here, so that the errors do not depend on the agent. */
-static bool parse(const struct request *request, struct log_question *question, struct fault *fault)
+static bool parse(const struct request *request, struct log_query *query, struct fault *fault)
 {
     const char *stream = parameter_stream(request);
 
@@ -370,71 +372,71 @@ static bool parse(const struct request *request, struct log_question *question, 
         return fault_set(fault, FAULT_INVALID, "/stream",
                          "query parameter 'stream' must be 'stdout', 'stderr' or 'both'");
     }
-    return target_number(&request->target, "tail", 0, 1000000, &question->tail, fault) &&
-           target_number(&request->target, "epoch", 0, UINT64_MAX, &question->epoch, fault) &&
-           target_flag(&request->target, "follow", &question->follow, fault) &&
-           target_flag(&request->target, "until_end", &question->until_end, fault) &&
-           target_flag(&request->target, "timestamps", &question->timestamps, fault) &&
-           target_flag(&request->target, "positions", &question->positions, fault) &&
-           parse_position(request_parameter(request, "from"), question, fault);
+    return target_number(&request->target, "tail", 0, 1000000, &query->tail, fault) &&
+           target_number(&request->target, "epoch", 0, UINT64_MAX, &query->epoch, fault) &&
+           target_flag(&request->target, "follow", &query->follow, fault) &&
+           target_flag(&request->target, "until_end", &query->until_end, fault) &&
+           target_flag(&request->target, "timestamps", &query->timestamps, fault) &&
+           target_flag(&request->target, "positions", &query->positions, fault) &&
+           parse_position(request_parameter(request, "from"), query, fault);
 }
 
-static char *first_path(const struct request *request, const struct log_question *question,
+static char *first_path(const struct request *request, const struct log_query *query,
                         const struct log_stream *log)
 {
     GString *path = g_string_new(NULL);
 
     g_string_append_printf(path, "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT,
                            request->arguments[0], parameter_stream(request),
-                           question->from_epoch > 0 ? TAIL_ALL : question->tail);
-    if (question->from_epoch > 0) {
+                           query->from_epoch > 0 ? TAIL_ALL : query->tail);
+    if (query->from_epoch > 0) {
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT "&from_ms=%" G_GUINT64_FORMAT,
-                               question->from_epoch, question->from_ms);
-    } else if (question->epoch > 0) {
-        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, question->epoch);
+                               query->from_epoch, query->from_ms);
+    } else if (query->epoch > 0) {
+        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, query->epoch);
     } else { /* leaves out the output of a removed child of the same name */
         g_string_append_printf(path, "&since=%" G_GUINT64_FORMAT, log->created);
-        if (question->follow) g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
+        if (query->follow) g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
     }
-    if (question->follow) g_string_append(path, "&follow");
-    if (question->timestamps) g_string_append(path, "&timestamps");
-    if (question->positions) g_string_append(path, "&positions");
+    if (query->follow) g_string_append(path, "&follow");
+    if (query->timestamps) g_string_append(path, "&timestamps");
+    if (query->positions) g_string_append(path, "&positions");
     return g_string_free(path, FALSE);
 }
 
-/* Asks the agent that has the child's output. */
-static void ask_first(struct request *request, const struct log_question *question,
-                      struct log_stream *log)
+/* Requests the output from the agent that has it. */
+static void request_first_output(struct request *request, const struct log_query *query,
+                                 struct log_stream *log)
 {
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
     const struct child_record *child = state_child(state, name);
     /* ?from may point into the output of an earlier child of the same name. */
     bool known =
-        child != NULL && (question->from_epoch == 0 || question->from_epoch > child->create_index);
+        child != NULL && (query->from_epoch == 0 || query->from_epoch > child->create_index);
     /* So may ?epoch, and that child may have been in another scope. */
-    if (known && question->epoch > 0 && question->epoch <= child->create_index)
+    if (known && query->epoch > 0 && query->epoch <= child->create_index)
         known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
                              &(struct subject){.name = name});
     known = known && request->caller.denial == NULL;
-    uint64_t epoch = question->from_epoch > 0 ? question->from_epoch : question->epoch;
+    uint64_t epoch = query->from_epoch > 0 ? query->from_epoch : query->epoch;
     const char *node_name = known ? log_place_of(state, child, epoch) : NULL;
 
     if (node_name != NULL && has_agent(state_node(state, node_name))) {
         bool started = child->incarnation > 0 || child->node == NULL;
         log->created = child->create_index;
         log->epoch = started ? child->epoch : child->epoch - 1;
-        if (question->from_epoch > 0) log->epoch = question->from_epoch;
+        if (query->from_epoch > 0) log->epoch = query->from_epoch;
         /* For a past epoch, no output means that the node does not know it. */
-        log->may_be_empty = question->epoch == 0 || (question->follow && child->node != NULL &&
-                                                     question->epoch == child->epoch);
+        log->may_be_empty = query->epoch == 0 ||
+                            (query->follow && child->node != NULL && query->epoch == child->epoch);
         log->node = g_strdup(node_name);
-        log->path = first_path(request, question, log);
+        log->path = first_path(request, query, log);
     }
     request_read_unlock(request);
-    if (log->path != NULL && ask_agent(request, log)) return;
+    if (log->path != NULL && request_output(request, log)) return;
     if (!known) {
-        children_answer_none(request, name);
+        children_respond_not_found(request, name);
     } else {
         response_problem(request, FAULT_CONFLICT, "",
                          "'%s' has run on no node that is known, so there is no output", name);
@@ -445,9 +447,9 @@ void logs_get(struct request *request)
 {
     const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
     struct fault fault = {.code = FAULT_NONE};
-    struct log_question question = {.tail = TAIL_DEFAULT};
+    struct log_query query = {.tail = TAIL_DEFAULT};
 
-    if (!parse(request, &question, &fault)) {
+    if (!parse(request, &query, &fault)) {
         response_fault(request, &fault);
         return;
     }
@@ -456,12 +458,12 @@ void logs_get(struct request *request)
     log->out = g_string_new(NULL);
     log->line = g_string_new(NULL);
     log->problem = g_string_new(NULL);
-    log->asked_epoch = question.epoch;
-    log->follows_epochs = question.follow && question.epoch == 0;
-    log->until_end = question.until_end;
-    log->timestamps = question.timestamps;
-    log->positions = question.positions;
+    log->requested_epoch = query.epoch;
+    log->follows_epochs = query.follow && query.epoch == 0;
+    log->until_end = query.until_end;
+    log->timestamps = query.timestamps;
+    log->positions = query.positions;
     request_set_data(request, log, free_log);
     request->waited = request->endless = true;
-    ask_first(request, &question, log);
+    request_first_output(request, &query, log);
 }

@@ -1,4 +1,4 @@
-/* logs.h — asks a node's agent for a child's output. HTTP thread only. */
+/* logs.h — fetches a child's output from a node's agent. HTTP thread only. */
 #ifndef BROOD_HTTP_API_LOGS_H
 #define BROOD_HTTP_API_LOGS_H
 
@@ -7,7 +7,7 @@
 
 /* Sets request->call to a GET of `path`, with the callbacks and limits of `call`; their `data` is
  * the request. False if the node is not known any more. Takes the read lock. */
-bool logs_ask_agent(struct request *request, const char *node_name, const char *path,
-                    struct client_request call);
+bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
+                           struct client_request call);
 
 #endif

@@ -17,18 +17,18 @@
 
 #define CONNECT_MS 2000
 #define GRACE_MS 250        /* for an agent to report its children's timeouts */
-#define ENVELOPE_DEPTH 4    /* the nesting around a body in an agent's answer */
+#define ENVELOPE_DEPTH 4    /* the nesting around a body in an agent's response */
 #define DELIVERIES_MAX 1024 /* under way in one thread; each holds a message and its replies */
-#define ANSWER_BYTES ((size_t)LIMIT_REPLIES_BYTES + LIMIT_CALL_MEMBERS * (size_t)1024)
+#define RESPONSE_BYTES ((size_t)LIMIT_REPLIES_BYTES + LIMIT_CALL_MEMBERS * (size_t)1024)
 
 struct recipient {
     struct child_record *child;
     char *agent;            /* its HTTP address; NULL: the reply is known already */
     char *agent_key;        /* of its port; NULL: it has no TLS */
-    struct json_text reply; /* owned, as in an agent's answer; text NULL: none yet */
+    struct json_text reply; /* owned, as in an agent's response; text NULL: none yet */
 };
 
-/* What one agent is asked. */
+/* The request to one agent. */
 struct batch {
     struct delivery *delivery;
     const char *agent, *agent_key;
@@ -95,7 +95,7 @@ static void cancel(struct request *request)
 }
 
 /* Reads ?timeout_ms and the body; the delivery becomes the request's data. `call`: replies are
- * awaited. NULL after answering with a problem. */
+ * awaited. NULL after responding with a problem. */
 static struct delivery *delivery_open(struct request *request, bool call)
 {
     if (request->thread->deliveries >= DELIVERIES_MAX) {
@@ -168,8 +168,8 @@ static void delivery_add(struct delivery *delivery, const struct state *state,
     g_array_append_val(delivery->recipients, recipient);
 }
 
-/* Copies one reply out of an agent's answer. */
-static void take_reply(struct delivery *delivery, struct recipient *recipient,
+/* Copies one reply out of an agent's response. */
+static void copy_reply(struct delivery *delivery, struct recipient *recipient,
                        struct json_text reply)
 {
     struct json_text name = {NULL, 0}, plain = {NULL, 0};
@@ -181,14 +181,14 @@ static void take_reply(struct delivery *delivery, struct recipient *recipient,
         return;
     }
     delivery->reply_bytes += reply.size;
-    if (delivery->reply_bytes > ANSWER_BYTES) {
+    if (delivery->reply_bytes > RESPONSE_BYTES) {
         fail(delivery, recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
         return;
     }
     recipient->reply = (struct json_text){g_strndup(reply.text, reply.size), reply.size};
 }
 
-static void take_replies(struct batch *batch, struct json_text replies)
+static void copy_replies(struct batch *batch, struct json_text replies)
 {
     struct delivery *delivery = batch->delivery;
     size_t position = 0;
@@ -197,7 +197,7 @@ static void take_replies(struct batch *batch, struct json_text replies)
         struct recipient *recipient = batch->members->pdata[i];
         struct json_text reply;
 
-        if (json_text_element(replies, &position, &reply)) take_reply(delivery, recipient, reply);
+        if (json_text_element(replies, &position, &reply)) copy_reply(delivery, recipient, reply);
         else fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent left it out");
     }
 }
@@ -209,15 +209,15 @@ static void fail_all(struct batch *batch, const char *status, enum fault_code co
         fail(batch->delivery, batch->members->pdata[i], status, code, "%s", detail);
 }
 
-static void take_answer(struct batch *batch, const struct client_response *answer)
+static void handle_response(struct batch *batch, const struct client_response *response)
 {
-    struct json_text whole = {answer->body, answer->size}, replies;
+    struct json_text whole = {response->body, response->size}, replies;
     struct fault fault = {.code = FAULT_NONE};
     char detail[160];
 
-    g_snprintf(detail, sizeof detail, "the agent of its node answered %u", answer->status);
-    if (answer->status != MHD_HTTP_OK) {
-        bool busy = answer->status == 429;
+    g_snprintf(detail, sizeof detail, "the agent of its node answered %u", response->status);
+    if (response->status != MHD_HTTP_OK) {
+        bool busy = response->status == 429;
         fail_all(batch, "error", busy ? FAULT_THROTTLED : FAULT_UNAVAILABLE, detail);
         return;
     }
@@ -225,19 +225,19 @@ static void take_answer(struct batch *batch, const struct client_response *answe
         json_parse_within(whole.text, whole.size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, &fault);
     if (tree == NULL || !json_text_member(whole, "replies", &replies))
         fail_all(batch, "error", FAULT_INTERNAL, "the agent's answer is not understood");
-    else take_replies(batch, replies);
+    else copy_replies(batch, replies);
     cJSON_Delete(tree);
 }
 
-static void fail_broken(struct batch *batch, const struct client_response *answer)
+static void fail_broken(struct batch *batch, const struct client_response *response)
 {
     const struct delivery *delivery = batch->delivery;
     uint64_t passed_ms = http_thread_now_ms(delivery->request->thread) - delivery->started_ms;
     char detail[300];
 
-    if (answer->outcome == CLIENT_UNREACHABLE) {
+    if (response->outcome == CLIENT_UNREACHABLE) {
         g_snprintf(detail, sizeof detail, "the agent of its node cannot be reached: %.200s",
-                   answer->error);
+                   response->error);
         fail_all(batch, "error", FAULT_UNAVAILABLE, detail);
     } else if (passed_ms >= delivery->timeout_ms) {
         fail_all(batch, "timeout", FAULT_TIMEOUT, "the agent of its node has not answered in time");
@@ -245,27 +245,27 @@ static void fail_broken(struct batch *batch, const struct client_response *answe
         g_snprintf(detail, sizeof detail,
                    "the agent of its node did not answer, so it may or may not have been "
                    "delivered: %.200s",
-                   answer->error);
+                   response->error);
         fail_all(batch, "error", FAULT_UNKNOWN_OUTCOME, detail);
     }
 }
 
-static void batch_done(const struct client_response *answer, void *data)
+static void batch_done(const struct client_response *response, void *data)
 {
     struct batch *batch = data;
     struct delivery *delivery = batch->delivery;
 
     if (batch->call == NULL) return; /* cancelled */
     batch->call = NULL;
-    if (answer->outcome == CLIENT_RESPONDED) take_answer(batch, answer);
-    else fail_broken(batch, answer);
+    if (response->outcome == CLIENT_RESPONDED) handle_response(batch, response);
+    else fail_broken(batch, response);
     delivery->awaited--;
     if (delivery->awaited > 0) return;
     delivery->request->cancel = NULL;
     delivery->finished(delivery);
 }
 
-/* ------------------------------------------------------------------ asking the agents */
+/* ------------------------------------------------------------------ requests to the agents */
 
 static void make_batches(struct delivery *delivery)
 {
@@ -326,7 +326,7 @@ static void start_batch(struct batch *batch)
                         .body_size = size,
                         .connect_timeout_ms = MIN((uint64_t)CONNECT_MS, delivery->timeout_ms),
                         .timeout_ms = delivery->timeout_ms + GRACE_MS,
-                        .body_size_max = ANSWER_BYTES,
+                        .body_size_max = RESPONSE_BYTES,
                         .data = batch,
                         .done = batch_done,
                     });
@@ -370,7 +370,7 @@ static enum fault_code code_from_name(const char *name)
     return FAULT_INTERNAL;
 }
 
-static void answer_failure(struct delivery *delivery)
+static void respond_failure(struct delivery *delivery)
 {
     struct json_text reply = recipient_at(delivery, 0)->reply;
     message_autofree Brood__FailedReply *failed = (Brood__FailedReply *)json_decode_tolerant(
@@ -387,7 +387,7 @@ static void one_finished(struct delivery *delivery)
     struct json_text body;
 
     if (!delivery_succeeded(delivery, 0)) {
-        answer_failure(delivery);
+        respond_failure(delivery);
     } else if (!delivery->call) {
         Brood__SendResponse response = BROOD__SEND_RESPONSE__INIT;
         response.name = recipient_at(delivery, 0)->child->name;

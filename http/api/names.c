@@ -7,8 +7,8 @@
 #include "http/response.h"
 #include "model/spec/spec.h"
 
-/* Takes the reference over. */
-static void answer_external(struct request *request, unsigned status, struct name_record *record)
+/* Takes ownership of the reference. */
+static void respond_external(struct request *request, unsigned status, struct name_record *record)
 {
     size_t size = 0;
     char *text = render_external_name(record, &size);
@@ -18,17 +18,17 @@ static void answer_external(struct request *request, unsigned status, struct nam
     response_json(request, status, text, size);
 }
 
-static void answer_current(struct request *request, unsigned status)
+static void respond_current(struct request *request, unsigned status)
 {
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
-    struct child_view view = child_view_take(state, state_child(state, name));
+    struct child_view view = child_view_acquire(state, state_child(state, name));
     const struct name_record *external = view.child == NULL ? state_name(state, name) : NULL;
     struct name_record *record = external == NULL ? NULL : name_ref(external);
     request_read_unlock(request);
 
     if (view.child != NULL) response_child(request, status, view, render_name);
-    else if (record != NULL) answer_external(request, status, record);
+    else if (record != NULL) respond_external(request, status, record);
     else response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
 }
 
@@ -42,9 +42,9 @@ static bool is_external(struct request *request)
 void names_get(struct request *request)
 {
     if (request->target.parameter_count > 0 && !child_wait_parse(request)) return;
-    if (child_wait_is_asked(request) && !is_external(request))
-        child_wait_start(request, NULL, MHD_HTTP_OK, answer_current);
-    else answer_current(request, MHD_HTTP_OK);
+    if (child_wait_is_requested(request) && !is_external(request))
+        child_wait_start(request, NULL, MHD_HTTP_OK, respond_current);
+    else respond_current(request, MHD_HTTP_OK);
 }
 
 /* ------------------------------------------------------------------ fencing tokens */
@@ -98,8 +98,8 @@ static void put_done(struct request *request, struct apply_result *result)
                                           : "none");
         return;
     }
-    answer_external(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK,
-                    name_ref(result->name));
+    respond_external(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK,
+                     name_ref(result->name));
 }
 
 void names_put(struct request *request)
@@ -130,11 +130,12 @@ static void delete_done(struct request *request, struct apply_result *result)
 
 void names_delete(struct request *request)
 {
-    Brood__DeleteName asked = BROOD__DELETE_NAME__INIT;
+    Brood__DeleteName command = BROOD__DELETE_NAME__INIT;
     Brood__Condition condition;
 
-    if (!request_check_empty(request) || !request_condition(request, &condition, &asked.condition))
+    if (!request_check_empty(request) ||
+        !request_condition(request, &condition, &command.condition))
         return;
-    asked.name = (char *)request->arguments[0];
-    request_write(request, COMMAND(DELETE_NAME, .delete_name = &asked), delete_done);
+    command.name = (char *)request->arguments[0];
+    request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), delete_done);
 }

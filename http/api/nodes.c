@@ -36,8 +36,8 @@ struct listing {
 static char *render(struct controlplane *plane, const struct state *state,
                     const struct node_record *node, size_t *size)
 {
-    const struct agent_trouble *trouble = leader_loop_agent_trouble(plane->leader, node);
-    g_autofree char *why = trouble != NULL ? agent_trouble_describe(trouble) : NULL;
+    const struct agent_trouble *stall = leader_loop_agent_trouble(plane->leader, node);
+    g_autofree char *why = stall != NULL ? agent_trouble_describe(stall) : NULL;
     return render_node(
         node, state_node_state_name(state, node), why, state_node_child_count(state, node->name),
         state_node_penalty(state, node->name, NULL, state_at_ms(state)),
@@ -65,7 +65,7 @@ void nodes_list(struct request *request)
     listing.state = request_read_lock(request);
     state_each_node(listing.state, list.after, list_one, &listing);
     request_read_unlock(request);
-    list_answer(&list);
+    list_respond(&list);
 }
 
 void nodes_get(struct request *request)
@@ -94,40 +94,40 @@ static void change_done(struct request *request, struct apply_result *result)
     else nodes_get(request);
 }
 
-static void change(struct request *request, Brood__NodeChange *asked)
+static void change(struct request *request, Brood__NodeChange *command)
 {
     Brood__Condition condition;
 
-    if (!request_condition(request, &condition, &asked->condition)) return;
-    asked->name = (char *)request->arguments[0];
-    request_write(request, COMMAND(NODE_CHANGE, .node_change = asked), change_done);
+    if (!request_condition(request, &condition, &command->condition)) return;
+    command->name = (char *)request->arguments[0];
+    request_write(request, COMMAND(NODE_CHANGE, .node_change = command), change_done);
 }
 
 void nodes_patch(struct request *request)
 {
-    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
     struct fault fault = {.code = FAULT_NONE};
 
-    asked.kind = BROOD__NODE_CHANGE__KIND__PATCH;
-    asked.patch = request_decode(request, &brood__node_patch__descriptor);
-    if (asked.patch == NULL) return;
-    if (labels_check(asked.patch->labels, asked.patch->n_labels, "/labels", &fault) &&
-        (!asked.patch->has_weight || weight_check(asked.patch->weight, &fault)))
-        change(request, &asked);
+    command.kind = BROOD__NODE_CHANGE__KIND__PATCH;
+    command.patch = request_decode(request, &brood__node_patch__descriptor);
+    if (command.patch == NULL) return;
+    if (labels_check(command.patch->labels, command.patch->n_labels, "/labels", &fault) &&
+        (!command.patch->has_weight || weight_check(command.patch->weight, &fault)))
+        change(request, &command);
     else response_fault(request, &fault);
-    message_free(asked.patch);
+    message_free(command.patch);
 }
 
 void nodes_delete(struct request *request)
 {
-    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
-    asked.kind = BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
-    if (request_check_empty(request)) change(request, &asked);
+    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
+    command.kind = BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
+    if (request_check_empty(request)) change(request, &command);
 }
 
 void nodes_drain(struct request *request)
 {
-    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
     message_autofree Brood__DrainRequest *body =
         request_decode(request, &brood__drain_request__descriptor);
 
@@ -136,38 +136,38 @@ void nodes_drain(struct request *request)
         response_problem(request, FAULT_INVALID, "/deadline_ms",
                          "'deadline_ms' cannot be negative");
     } else {
-        asked.kind = BROOD__NODE_CHANGE__KIND__DRAIN;
-        asked.has_deadline_ms = body->has_deadline_ms;
-        asked.deadline_ms = body->deadline_ms;
-        change(request, &asked);
+        command.kind = BROOD__NODE_CHANGE__KIND__DRAIN;
+        command.has_deadline_ms = body->has_deadline_ms;
+        command.deadline_ms = body->deadline_ms;
+        change(request, &command);
     }
 }
 
 void nodes_undrain(struct request *request)
 {
-    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
-    asked.kind = BROOD__NODE_CHANGE__KIND__UNDRAIN;
-    if (request_check_empty(request)) change(request, &asked);
+    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
+    command.kind = BROOD__NODE_CHANGE__KIND__UNDRAIN;
+    if (request_check_empty(request)) change(request, &command);
 }
 
-static bool check_words(struct request *request, const char *field, const char *words)
+static bool check_text(struct request *request, const char *field, const char *text)
 {
-    if (words == NULL || strlen(words) <= LIMIT_TEXT_BYTES) return true;
+    if (text == NULL || strlen(text) <= LIMIT_TEXT_BYTES) return true;
     return response_problem(request, FAULT_INVALID, field, "'%s' has at most %d bytes", field + 1,
                             LIMIT_TEXT_BYTES);
 }
 
 void nodes_confirm_dead(struct request *request)
 {
-    Brood__NodeChange asked = BROOD__NODE_CHANGE__INIT;
+    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
     message_autofree Brood__ConfirmDeadRequest *body =
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
     if (body == NULL) return;
-    if (check_words(request, "/by", body->by) && check_words(request, "/reason", body->reason)) {
-        asked.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
-        asked.confirmed = body;
-        change(request, &asked);
+    if (check_text(request, "/by", body->by) && check_text(request, "/reason", body->reason)) {
+        command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
+        command.confirmed = body;
+        change(request, &command);
     }
 }
 
@@ -178,7 +178,7 @@ static void moves_free(void *moves)
     rebalance_moves_free(moves);
 }
 
-static void answer_moves(struct request *request, struct apply_result *result)
+static void respond_moves(struct request *request, struct apply_result *result)
 {
     (void)result;
     Brood__RebalancePlan message = BROOD__REBALANCE_PLAN__INIT;
@@ -190,8 +190,8 @@ static void answer_moves(struct request *request, struct apply_result *result)
     response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, &message.base);
 }
 
-/* The answer's moves are found before the write: after it, those that the leader has already begun
- * would be missing. The leader finds its own as it goes. */
+/* The response's moves are found before the write: after it, those that the leader has already
+ * begun would be missing. The leader finds its own as it goes. */
 void nodes_rebalance(struct request *request)
 {
     Brood__Rebalance rebalance = BROOD__REBALANCE__INIT;
@@ -201,5 +201,5 @@ void nodes_rebalance(struct request *request)
     struct rebalance_moves *found = rebalance_moves_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
     request_read_unlock(request);
     request_set_data(request, found, moves_free);
-    request_write(request, COMMAND(REBALANCE, .rebalance = &rebalance), answer_moves);
+    request_write(request, COMMAND(REBALANCE, .rebalance = &rebalance), respond_moves);
 }

@@ -23,7 +23,7 @@ static ssize_t read_snapshot(void *data, uint64_t position, char *out, size_t si
     struct download *download = request->data;
     (void)position;
 
-    if (request->client_gone || request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (request->disconnected || request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (download->sent == download->piece->len) {
         if (download->over) return MHD_CONTENT_READER_END_OF_STREAM;
         g_byte_array_set_size(download->piece, 0);

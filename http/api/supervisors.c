@@ -53,7 +53,7 @@ void supervisors_list(struct request *request)
     listing.state = request_read_lock(request);
     state_each_supervisor(listing.state, list.after, list_one, &listing);
     request_read_unlock(request);
-    list_answer(&list);
+    list_respond(&list);
 }
 
 void supervisors_get(struct request *request)
@@ -76,8 +76,8 @@ void supervisors_get(struct request *request)
 }
 
 /* As the write has left it, not as others may have changed it since. */
-static void answer_result(struct request *request, unsigned status,
-                          const struct apply_result *result)
+static void respond_result(struct request *request, unsigned status,
+                           const struct apply_result *result)
 {
     const struct supervisor_record *supervisor = result->supervisor;
     struct supervisor_counts counts =
@@ -98,7 +98,7 @@ static void put_done(struct request *request, struct apply_result *result)
                         result->created   ? "create"
                         : result->changed ? "update"
                                           : "none");
-    else answer_result(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
+    else respond_result(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
 void supervisors_put(struct request *request)
@@ -133,11 +133,12 @@ static void delete_done(struct request *request, struct apply_result *result)
 
 void supervisors_delete(struct request *request)
 {
-    Brood__DeleteSupervisor asked = BROOD__DELETE_SUPERVISOR__INIT;
+    Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
     Brood__Condition condition;
 
-    if (!request_check_empty(request) || !request_condition(request, &condition, &asked.condition))
+    if (!request_check_empty(request) ||
+        !request_condition(request, &condition, &command.condition))
         return;
-    asked.name = (char *)request->arguments[0];
-    request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &asked), delete_done);
+    command.name = (char *)request->arguments[0];
+    request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command), delete_done);
 }

@@ -45,10 +45,10 @@ void tokens_list(struct request *request)
         const struct token_record *record = found->pdata[i];
         list_add_message(&list, record->token->id, &record->token->base);
     }
-    list_answer(&list);
+    list_respond(&list);
 }
 
-/* A reference to the token in the path; NULL after answering with a problem. */
+/* A reference to the token in the path; NULL after responding with a problem. */
 static struct token_record *find_token(struct request *request)
 {
     const struct token_record *found =
@@ -97,7 +97,7 @@ void routes_list(struct request *request)
         route.servers = routes[i].servers_too;
         list_add_message(&list, NULL, &route.base);
     }
-    list_answer(&list);
+    list_respond(&list);
 }
 
 /* ------------------------------------------------------------------ making */
@@ -131,11 +131,11 @@ static bool may_bootstrap(struct request *request, const char *hash, struct faul
 }
 
 /* The secret stays in this request: only its hash is proposed. */
-static void create(struct request *request, Brood__TokenRequest asked, bool bootstrap)
+static void create(struct request *request, Brood__TokenRequest wanted, bool bootstrap)
 {
     struct fault fault;
     char hash[TOKEN_HASH_SIZE];
-    if (asked.sha256 == NULL) {
+    if (wanted.sha256 == NULL) {
         g_autoptr(GError) error = NULL;
         char *secret = random_secret_new(&error);
         if (secret == NULL) {
@@ -144,23 +144,23 @@ static void create(struct request *request, Brood__TokenRequest asked, bool boot
         }
         request_set_data(request, secret, g_free);
         token_hash(secret, hash, NULL);
-        asked.sha256 = hash;
+        wanted.sha256 = hash;
     }
     Brood__CreateToken command = BROOD__CREATE_TOKEN__INIT;
-    command.token = &asked;
+    command.token = &wanted;
     MESSAGE_SET(&command, bootstrap, bootstrap);
-    if (token_request_check(&asked, &fault) &&
-        (!bootstrap || may_bootstrap(request, asked.sha256, &fault)))
+    if (token_request_check(&wanted, &fault) &&
+        (!bootstrap || may_bootstrap(request, wanted.sha256, &fault)))
         request_write(request, COMMAND(CREATE_TOKEN, .create_token = &command), created);
     else response_fault(request, &fault);
 }
 
 void tokens_create(struct request *request)
 {
-    message_autofree Brood__TokenRequest *asked =
+    message_autofree Brood__TokenRequest *wanted =
         request_decode(request, &brood__token_request__descriptor);
-    if (asked == NULL) return;
-    if (asked->kind != BROOD__TOKEN__KIND__NODE) create(request, *asked, false);
+    if (wanted == NULL) return;
+    if (wanted->kind != BROOD__TOKEN__KIND__NODE) create(request, *wanted, false);
     else response_problem(request, FAULT_INVALID, "/kind", "'kind' must be user or join");
 }
 
@@ -176,12 +176,12 @@ static void create_fixed(struct request *request, Brood__Token__Kind kind, const
         response_problem(request, FAULT_INVALID, "", "this takes no other field than 'sha256'");
         return;
     }
-    Brood__TokenRequest asked = *body;
-    asked.name = (char *)name;
-    MESSAGE_SET(&asked, kind, kind);
-    asked.rules = admin_rules;
-    asked.n_rules = kind == BROOD__TOKEN__KIND__USER;
-    create(request, asked, bootstrap);
+    Brood__TokenRequest wanted = *body;
+    wanted.name = (char *)name;
+    MESSAGE_SET(&wanted, kind, kind);
+    wanted.rules = admin_rules;
+    wanted.n_rules = kind == BROOD__TOKEN__KIND__USER;
+    create(request, wanted, bootstrap);
 }
 
 void tokens_bootstrap(struct request *request)

@@ -20,7 +20,7 @@ struct audit_entry {
 void audit_action(struct audit *audit, const struct audit_entry *entry, const char *outcome,
                   uint64_t index);
 /* Counts a 401 or 403, and logs at most one a second for each source address. Returns for how many
- * milliseconds the answer is to be held back. `now_ms` is monotonic. */
+ * milliseconds the response is to be held back. `now_ms` is monotonic. */
 uint64_t audit_refusal(struct audit *audit, const struct audit_entry *entry,
                        const struct fault *fault, uint64_t now_ms);
 

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #define LEARN_MS 3000 /* for an election, and for a new token to reach this server */
-#define LOOK_MS 10
+#define POLL_MS 10
 
 static const struct http_options *options_of(const struct request *request)
 {
@@ -29,7 +29,7 @@ static void wait_ms(struct request *request, uint64_t ms,
     request_wait(request, then);
 }
 
-/* ------------------------------------------------------------------ who asks */
+/* ------------------------------------------------------------------ the caller */
 
 static void name_caller(struct caller *caller, Brood__Token__Kind kind, const char *prefix,
                         const char *name)
@@ -39,7 +39,7 @@ static void name_caller(struct caller *caller, Brood__Token__Kind kind, const ch
     g_strlcat(caller->name, name, sizeof caller->name);
 }
 
-static void take_address(struct request *request)
+static void read_address(struct request *request)
 {
     const char *from = request->forwarded ? request_header(request, GATE_FROM_HEADER) : NULL;
     if (from == NULL || *from == '\0' || from[strspn(from, "0123456789abcdef.:")] != '\0')
@@ -48,11 +48,11 @@ static void take_address(struct request *request)
 }
 
 /* As who it counts, unless it has a token. */
-static void take_connection(struct request *request)
+static void identify_by_connection(struct request *request)
 {
     struct caller *caller = &request->caller;
     const char *name = request->certificate.name;
-    take_address(request);
+    read_address(request);
     bool local = address_host_is_loopback(caller->from);
     switch (request->certificate.role) {
     case TLS_SERVER: name_caller(caller, BROOD__TOKEN__KIND__SERVER, "server:", name); break;
@@ -72,7 +72,7 @@ static enum MHD_Result count_authorizations(void *count, enum MHD_ValueKind kind
     return MHD_YES;
 }
 
-static bool take_header(struct request *request, struct fault *fault)
+static bool parse_authorization(struct request *request, struct fault *fault)
 {
     struct caller *caller = &request->caller;
     const char *header = request_header(request, MHD_HTTP_HEADER_AUTHORIZATION);
@@ -92,11 +92,11 @@ static bool take_header(struct request *request, struct fault *fault)
     request->certificate.role = TLS_SERVER;
     g_snprintf(request->certificate.name, sizeof request->certificate.name, "%" G_GUINT64_FORMAT,
                options_of(request)->server_id);
-    take_connection(request);
+    identify_by_connection(request);
     return true;
 }
 
-static void take_token(struct caller *caller, const struct token_record *record)
+static void identify_by_token(struct caller *caller, const struct token_record *record)
 {
     static const char *const prefixes[] = {[BROOD__TOKEN__KIND__USER] = "token:",
                                            [BROOD__TOKEN__KIND__JOIN] = "join:",
@@ -228,7 +228,8 @@ Brood__Caller gate_caller(struct request *request)
 {
     struct caller *caller = &request->caller;
     Brood__Caller message = BROOD__CALLER__INIT;
-    if (caller->name[0] == '\0') take_connection(request); /* it was refused before the gate */
+    if (caller->name[0] == '\0')
+        identify_by_connection(request); /* it was refused before the gate */
     /* On an open server too, what an agent says is its node's. */
     if (caller->admitted && request->route->right == RIGHT_AGENT &&
         name_is_valid(request->arguments[0]))
@@ -267,9 +268,9 @@ void gate_leave(struct request *request)
 {
     unsigned status = request->status;
     /* These did nothing and come again: without a leader, from every agent again and again. */
-    bool sent_away =
+    bool turned_away =
         status == MHD_HTTP_SERVICE_UNAVAILABLE || status == MHD_HTTP_TEMPORARY_REDIRECT;
-    if (request->caller.admitted && request->begun && !sent_away) {
+    if (request->caller.admitted && request->begun && !turned_away) {
         bool unknown = status == 0 || status == MHD_HTTP_GATEWAY_TIMEOUT;
         gate_audit(request, unknown ? "unknown_outcome" : status < 300 ? "done" : "failed", 0);
     }
@@ -285,7 +286,7 @@ static void deny(struct request *request, const struct fault *fault)
     request->caller.denial = g_memdup2(fault, sizeof *fault);
 }
 
-static void answer_denial(struct request *request, enum wake_reason reason)
+static void respond_denied(struct request *request, enum wake_reason reason)
 {
     (void)reason;
     g_autofree struct fault *fault = g_steal_pointer(&request->caller.denial);
@@ -304,8 +305,8 @@ bool gate_refuse(struct request *request, const struct fault *fault)
     request->caller.admitted = false;
     request->etag = 0;
     deny(request, fault);
-    if (delay_ms > 0 && !request->thread->closing) wait_ms(request, delay_ms, answer_denial);
-    else answer_denial(request, WAKE_TIME);
+    if (delay_ms > 0 && !request->thread->closing) wait_ms(request, delay_ms, respond_denied);
+    else respond_denied(request, WAKE_TIME);
     return false;
 }
 
@@ -329,14 +330,14 @@ void gate_review(struct http_thread *thread)
 {
     for (struct request *request = thread->requests; request != NULL; request = request->next) {
         struct fault fault;
-        /* A write that has begun is told its outcome: a refusal would say that nothing happened. */
+        /* A write that has begun gets its outcome: a refusal would say that nothing happened. */
         bool reads = request->caller.admitted && request->begun && request->method == HTTP_GET &&
-                     (request->status == 0 || request->answered_with_stream);
+                     (request->status == 0 || request->streaming);
         if (!reads || is_allowed(request, &fault)) continue;
         request_stop_waiting(request);
-        if (request->answered_with_stream) {
+        if (request->streaming) {
             request->caller.admitted = false;
-            request->client_gone = true;
+            request->disconnected = true;
             request_resume(request);
         } else {
             gate_refuse(request, &fault);
@@ -346,7 +347,7 @@ void gate_review(struct http_thread *thread)
 
 /* ------------------------------------------------------------------ entering */
 
-static void look_up(struct request *request, enum wake_reason reason);
+static void resolve_token(struct request *request, enum wake_reason reason);
 
 static void refuse_unknown(struct request *request, bool bootstrapped)
 {
@@ -357,35 +358,36 @@ static void refuse_unknown(struct request *request, bool bootstrapped)
     gate_refuse(request, &fault);
 }
 
-static void on_leader_answer(struct call_response *response, void *data)
+static void on_leader_response(struct call_response *response, void *data)
 {
     struct request *request = data;
     if (request->call == NULL) return; /* the request has ended */
     request->call = NULL;
     request->caller.confirmed = response->status == MHD_HTTP_OK;
     if (response->status == MHD_HTTP_UNAUTHORIZED) refuse_unknown(request, true);
-    else wait_ms(request, request->caller.confirmed ? LOOK_MS : 10 * LOOK_MS, look_up);
+    else wait_ms(request, request->caller.confirmed ? POLL_MS : 10 * POLL_MS, resolve_token);
 }
 
 /* Only the leader can say that a token does not exist: this server may be behind. And the one of
  * --admin-token-file may be just about to be stored. */
 static void learn_token(struct request *request, bool leads, bool bootstrapped)
 {
-    bool comes = !bootstrapped &&
-                 g_strcmp0(request->caller.hash, options_of(request)->admin_token_hash) == 0;
+    bool is_expected = !bootstrapped &&
+                       g_strcmp0(request->caller.hash, options_of(request)->admin_token_hash) == 0;
     uint64_t age_ms = request_age_ms(request);
-    if (leads && !comes) {
+    if (leads && !is_expected) {
         refuse_unknown(request, bootstrapped);
-    } else if (age_ms >= LEARN_MS || request->thread->closing || (request->forwarded && !comes)) {
+    } else if (age_ms >= LEARN_MS || request->thread->closing ||
+               (request->forwarded && !is_expected)) {
         response_problem(request, FAULT_NO_LEADER, "",
                          "this server does not know the token, and no leader has told it of one");
-    } else if (comes || request->caller.confirmed ||
-               !forward_ask_about_token(request, LEARN_MS - age_ms, on_leader_answer)) {
-        wait_ms(request, LOOK_MS, look_up);
+    } else if (is_expected || request->caller.confirmed ||
+               !forward_verify_token(request, LEARN_MS - age_ms, on_leader_response)) {
+        wait_ms(request, POLL_MS, resolve_token);
     }
 }
 
-static void look_up(struct request *request, enum wake_reason reason)
+static void resolve_token(struct request *request, enum wake_reason reason)
 {
     struct caller *caller = &request->caller;
     (void)reason;
@@ -395,7 +397,7 @@ static void look_up(struct request *request, enum wake_reason reason)
         const struct state *state = shared_state_read(request->thread->plane->state);
         const struct token_record *record = state_token_by_hash(state, caller->hash);
         bool bootstrapped = state_tokens_bootstrapped(state);
-        if (record != NULL) take_token(caller, record);
+        if (record != NULL) identify_by_token(caller, record);
         shared_state_done(request->thread->plane->state);
         if (record == NULL &&
             (options_of(request)->tokens || request->route->right == RIGHT_JOIN)) {
@@ -411,11 +413,11 @@ static void look_up(struct request *request, enum wake_reason reason)
 void gate_enter(struct request *request)
 {
     struct fault fault;
-    take_connection(request);
+    identify_by_connection(request);
     /* A token left over from another cluster must not stand in the way of these. */
-    bool needs_none =
+    bool needs_no_token =
         request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;
-    if (needs_none || take_header(request, &fault) || !options_of(request)->tokens)
-        look_up(request, WAKE_EVENT);
+    if (needs_no_token || parse_authorization(request, &fault) || !options_of(request)->tokens)
+        resolve_token(request, WAKE_EVENT);
     else gate_refuse(request, &fault);
 }

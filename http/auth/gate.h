@@ -1,5 +1,5 @@
-/* gate.h — who asks, and may they? Every request passes here before its body is read, and is looked
- * at again while it waits. See docs/tokens.md. HTTP thread only. */
+/* gate.h — authentication and authorization. Every request passes here before its body is read, and
+ * is checked again while it waits. See docs/tokens.md. HTTP thread only. */
 #ifndef BROOD_HTTP_AUTH_GATE_H
 #define BROOD_HTTP_AUTH_GATE_H
 
@@ -25,12 +25,12 @@ struct caller {
     bool admitted;
     bool confirmed;       /* the leader knows its token */
     bool audited;         /* its line is written, or is another server's to write */
-    struct fault *denial; /* replaces any answer; NULL: none */
+    struct fault *denial; /* replaces any response; NULL: none */
 };
 
-/* Once the route is known. Sets caller.admitted or answers, at once or after a wait. */
+/* Once the route is known. Sets caller.admitted or responds, at once or after a wait. */
 void gate_enter(struct request *request);
-/* Answers with the fault. A 401 or 403 is also counted, logged and perhaps held back. Returns
+/* Responds with the fault. A 401 or 403 is also counted, logged and perhaps held back. Returns
  * false. */
 bool gate_refuse(struct request *request, const struct fault *fault);
 /* Is an admitted request still allowed? False after refusing it. */

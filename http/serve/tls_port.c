@@ -28,7 +28,7 @@ enum phase {
     PHASE_HANDSHAKE,
     PHASE_ESTABLISHED,
     PHASE_PLAIN, /* it has been refused; what it sends is dropped until it closes */
-    PHASE_LATE,
+    PHASE_TIMED_OUT,
 };
 
 struct tls_connection {
@@ -52,7 +52,7 @@ struct tls_connection {
 
 /* ---- waiting for the rest of a handshake
  *
- * With epoll, libmicrohttpd takes a socket for readable until its handshake is over, and would poll
+ * With epoll, libmicrohttpd treats a socket as readable until its handshake is over, and would poll
  * it for a whole round trip. So the connection is suspended, and the loop watches the socket. */
 
 static void unpark(struct tls_connection *connection)
@@ -74,7 +74,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 static void on_deadline(uv_timer_t *timer)
 {
     struct tls_connection *connection = timer->data;
-    connection->phase = PHASE_LATE;
+    connection->phase = PHASE_TIMED_OUT;
     shutdown(connection->fd, SHUT_RDWR); /* wakes whoever watches it */
 }
 
@@ -127,7 +127,7 @@ static ssize_t receive(struct tls_connection *connection, char *bytes, size_t si
         errno = EAGAIN;
         return -1;
     }
-    if (connection->phase == PHASE_LATE) return 0;
+    if (connection->phase == PHASE_TIMED_OUT) return 0;
     ssize_t got = recv(connection->fd, bytes, size, 0);
     if (connection->phase == PHASE_ESTABLISHED) return got;
     if (got <= 0) return got < 0 && errno == EAGAIN ? park(connection) : got;
@@ -138,7 +138,7 @@ static ssize_t receive(struct tls_connection *connection, char *bytes, size_t si
     return connection->phase == PHASE_PLAIN ? park(connection) : got;
 }
 
-/* GnuTLS asks for a record's header and its body one after the other: one system call does. */
+/* GnuTLS reads a record's header and its body one after the other: one system call does. */
 static ssize_t pull(gnutls_transport_ptr_t data, void *bytes, size_t size)
 {
     struct tls_connection *connection = data;

@@ -49,22 +49,22 @@ static void keep(struct upload *upload, GError **error)
     if (strcmp(sum, transfer->sum) != 0)
         fault_set(&transfer->fault, FAULT_INVALID, "/sha256", "the body's sha256 is %s", sum);
     else if (!upload->dry_run && summed_file_sync(upload->file, error))
-        blob_store_keep(transfer->store, upload->part, sum, upload->size, error);
+        blob_store_commit(transfer->store, upload->part, sum, upload->size, error);
 }
 
-/* After a failure the rest is read and dropped, so that the client hears the answer. */
+/* After a failure the rest is read and dropped, so that the client receives the response. */
 static void write_buffer(void *data)
 {
     struct upload *upload = data;
     g_autoptr(GError) error = NULL;
     if (upload->transfer.fault.code != FAULT_NONE) return;
     if (upload->part == NULL) {
-        upload->part = blob_store_new_part(upload->transfer.store);
+        upload->part = blob_store_temp_path(upload->transfer.store);
         upload->file = summed_file_open(upload->part, O_RDWR | O_CREAT | O_EXCL, &error);
     }
     const GByteArray *bytes = upload->writing;
     for (size_t at = 0; error == NULL && at < bytes->len; at += BLOB_PIECE_BYTES) {
-        if (blob_store_gives_way(upload->transfer.store)) g_usleep(BLOB_PAUSE_US);
+        if (blob_store_should_throttle(upload->transfer.store)) g_usleep(BLOB_PAUSE_US);
         summed_file_append(upload->file, bytes->data + at, MIN(bytes->len - at, BLOB_PIECE_BYTES),
                            &error);
     }
@@ -107,7 +107,7 @@ static void on_written(struct request *request, struct operation *operation)
     }
 }
 
-static void take(struct request *request, const char *bytes, size_t size)
+static void receive_chunk(struct request *request, const char *bytes, size_t size)
 {
     struct upload *upload = request->data;
     if (size > 0) g_byte_array_append(upload->filling, (const guint8 *)bytes, (guint)size);
@@ -134,6 +134,6 @@ bool blobs_receive(struct request *request, struct fault *fault)
     upload->filling = g_byte_array_new();
     upload->writing = g_byte_array_new();
     upload->transfer.clear = upload_clear;
-    request->sink = take;
+    request->sink = receive_chunk;
     return true;
 }

@@ -9,15 +9,15 @@
 #include "model/limits.h"
 #include "raft_fsm/blobs.h"
 
-#define LOOK_MS 500
-/* After so many in a row at which Raft does not hear a server, its answer is given up. */
-#define SILENT_LOOKS 10
+#define POLL_MS 500
+/* After so many in a row at which Raft does not hear a server, its response is given up. */
+#define SILENT_POLLS 10
 
 struct peer {
     struct request *request;
     uint64_t id;
-    struct client_call *call; /* NULL: it has answered, or was given up */
-    unsigned silent_looks;
+    struct client_call *call; /* NULL: it has responded, or was given up */
+    unsigned silent_polls;
 };
 
 struct replication {
@@ -25,7 +25,7 @@ struct replication {
     struct blob_copy copy;
     struct peer peers[2 * LIMIT_SERVERS]; /* with those that are being replaced */
     size_t peer_count;
-    bool has_body; /* so "not found", which asks for one, is no answer */
+    bool has_body; /* so "not found", which requests one, is no response */
     bool majority; /* of the servers is enough */
     size_t copies, failures;
     struct fault failure; /* the first */
@@ -37,11 +37,10 @@ static void obtain(void *data)
 {
     struct replication *replication = data;
     replication->copy.sum = replication->transfer.sum;
-    blob_store_obtain(replication->transfer.store, &replication->copy,
-                      &replication->transfer.fault);
+    blob_store_fetch(replication->transfer.store, &replication->copy, &replication->transfer.fault);
 }
 
-/* NULL after answering with a problem. */
+/* NULL after responding with a problem. */
 static struct replication *replication_begin(struct request *request)
 {
     struct fault fault;
@@ -51,7 +50,7 @@ static struct replication *replication_begin(struct request *request)
     return replication;
 }
 
-static void answer_leader(struct request *request, struct operation *operation)
+static void respond_to_leader(struct request *request, struct operation *operation)
 {
     const struct transfer *transfer = request->data;
     (void)operation;
@@ -66,7 +65,7 @@ void blobs_copy(struct request *request)
         request_number(request, "size_bytes", 0, LIMIT_ARTIFACT_BYTES, &replication->copy.size) &&
         request_number(request, "from", 0, INT64_MAX, &replication->copy.from) &&
         request_number(request, "asked_index", 0, LIMIT_REVISION, &replication->copy.asked_index))
-        transfer_step(request, obtain, answer_leader);
+        transfer_step(request, obtain, respond_to_leader);
 }
 
 /* ------------------------------------------------------------------ on the leader */
@@ -75,7 +74,7 @@ static void on_entered(struct request *request, struct apply_result *result)
 {
     if (request->dry_run)
         response_action(request, MHD_HTTP_OK, result->created ? "create" : "none");
-    else blobs_answer(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK);
+    else blobs_respond(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK);
 }
 
 static void enter(struct request *request)
@@ -95,7 +94,7 @@ static void cancel_calls(struct request *request)
         g_clear_pointer(&replication->peers[i].call, client_cancel);
 }
 
-/* Takes one server's outcome, and ends the round once that decides it. */
+/* Records one server's outcome, and ends the round once that decides it. */
 static void count_outcome(struct request *request, const struct fault *fault)
 {
     struct replication *replication = request->data;
@@ -117,22 +116,22 @@ static void on_own_copy(struct request *request, struct operation *operation)
     count_outcome(request, &((struct transfer *)request->data)->fault);
 }
 
-static void on_peer_copy(struct call_response *answer, void *data)
+static void on_peer_copy(struct call_response *response, void *data)
 {
     struct peer *peer = data;
     struct fault fault = {.code = FAULT_NONE};
     if (g_steal_pointer(&peer->call) == NULL) return; /* the round is over */
-    if (answer->outcome != CLIENT_RESPONDED) {
+    if (response->outcome != CLIENT_RESPONDED) {
         fault_set(&fault, FAULT_UNAVAILABLE, "",
                   "server %" G_GUINT64_FORMAT " does not answer, so it has no copy of the blob; "
                   "'brood push --majority' or ?majority does without it",
                   peer->id);
-    } else if (answer->status != MHD_HTTP_NO_CONTENT) {
-        enum fault_code code = answer->status == MHD_HTTP_NOT_FOUND  ? FAULT_NOT_FOUND
-                               : answer->status == MHD_HTTP_CONFLICT ? FAULT_LIMIT
-                                                                     : FAULT_UNAVAILABLE;
+    } else if (response->status != MHD_HTTP_NO_CONTENT) {
+        enum fault_code code = response->status == MHD_HTTP_NOT_FOUND  ? FAULT_NOT_FOUND
+                               : response->status == MHD_HTTP_CONFLICT ? FAULT_LIMIT
+                                                                       : FAULT_UNAVAILABLE;
         fault_set(&fault, code, "", "copy to server %" G_GUINT64_FORMAT ": %s", peer->id,
-                  answer->error != NULL ? answer->error : "its answer is not understood");
+                  response->error != NULL ? response->error : "its answer is not understood");
     }
     count_outcome(peer->request, &fault);
 }
@@ -143,18 +142,18 @@ static void watch_peers(struct request *request, enum wake_reason reason)
     struct replication *replication = request->data;
     (void)reason;
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + LOOK_MS;
+    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + POLL_MS;
     request_wait(request, watch_peers);
     for (size_t i = 0; i < replication->peer_count; i++) {
         struct peer *peer = &replication->peers[i];
-        peer->silent_looks = server_status_reaches(request->thread->plane->status, peer->id)
+        peer->silent_polls = server_status_reaches(request->thread->plane->status, peer->id)
                                  ? 0
-                                 : peer->silent_looks + 1;
-        if (peer->call != NULL && peer->silent_looks > SILENT_LOOKS) client_cancel(peer->call);
+                                 : peer->silent_polls + 1;
+        if (peer->call != NULL && peer->silent_polls > SILENT_POLLS) client_cancel(peer->call);
     }
 }
 
-static void ask_peer(struct request *request, const Brood__ServerRecord *server)
+static void request_peer_copy(struct request *request, const Brood__ServerRecord *server)
 {
     struct replication *replication = request->data;
     const struct blob_copy *copy = &replication->copy;
@@ -174,14 +173,15 @@ static void ask_peer(struct request *request, const Brood__ServerRecord *server)
     peer->call = call_send(request->thread->client, &call);
 }
 
-static void ask_servers(struct request *request)
+static void request_copies(struct request *request)
 {
     const struct state *state = request_read_lock(request);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
         if (server->id != request->thread->server->options.server_id && !server->awaited &&
             !server->leaving)
-            ask_peer(request, server); /* only queued: it is sent after the lock is released */
+            request_peer_copy(request,
+                              server); /* only queued: it is sent after the lock is released */
     }
     request_read_unlock(request);
     request->cancel = cancel_calls;
@@ -218,5 +218,5 @@ void blobs_put(struct request *request)
         response_problem(request, FAULT_NOT_FOUND, "", "there is no blob %s yet: send its bytes",
                          request->arguments[0]);
     else if (request->dry_run) enter(request);
-    else ask_servers(request);
+    else request_copies(request);
 }

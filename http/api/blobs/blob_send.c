@@ -31,7 +31,7 @@ static void stream_clear(void *data)
 static void read_piece(void *data)
 {
     struct stream *stream = data;
-    if (blob_store_gives_way(stream->transfer.store)) g_usleep(BLOB_PAUSE_US);
+    if (blob_store_should_throttle(stream->transfer.store)) g_usleep(BLOB_PAUSE_US);
     if (stream->piece == NULL) stream->piece = g_malloc(BLOB_PIECE_BYTES);
     ssize_t size = pread(stream->file, stream->piece, BLOB_PIECE_BYTES, (off_t)stream->piece_at);
     stream->piece_size = size > 0 ? size : -1;
@@ -48,7 +48,7 @@ static ssize_t read_content(void *data, uint64_t position, char *out, size_t siz
     struct request *request = data;
     struct stream *stream = request->data;
     uint64_t at = stream->start + position;
-    if (request->client_gone || request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
+    if (request->disconnected || request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (request->pending != NULL) return 0;
     if (stream->piece_size < 0) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (stream->piece_size > 0 && stream->piece_at == at) {
@@ -56,7 +56,7 @@ static ssize_t read_content(void *data, uint64_t position, char *out, size_t siz
         memcpy(out, stream->piece, size);
         return (ssize_t)size;
     }
-    if (!blob_store_gives_way(stream->transfer.store)) {
+    if (!blob_store_should_throttle(stream->transfer.store)) {
         ssize_t size =
             preadv2(stream->file, &(struct iovec){out, size_max}, 1, (off_t)at, RWF_NOWAIT);
         if (size > 0) return size;
@@ -96,8 +96,8 @@ static void on_opened(struct request *request, struct operation *operation)
         MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_RANGE, range);
     }
     response_add_headers(request, response);
-    request->answered_with_stream = !request->head;
-    request_answer(request, stream->start > 0 ? MHD_HTTP_PARTIAL_CONTENT : MHD_HTTP_OK, response);
+    request->streaming = !request->head;
+    request_respond(request, stream->start > 0 ? MHD_HTTP_PARTIAL_CONTENT : MHD_HTTP_OK, response);
 }
 
 static void open_file(void *data)

@@ -5,7 +5,7 @@ static void transfer_free(void *data)
 {
     struct transfer *transfer = data;
     if (transfer->clear != NULL) transfer->clear(transfer);
-    blob_store_leave(transfer->store, transfer->kind, transfer->caller);
+    blob_store_end_transfer(transfer->store, transfer->kind, transfer->caller);
     g_free(transfer->caller);
     g_free(transfer);
 }
@@ -23,7 +23,8 @@ void *transfer_begin(struct request *request, enum blob_transfer kind, const cha
     struct blob_store *store = request->thread->server->blobs;
     bool named = request->caller.record != NULL || request->certificate.role != TLS_NOBODY;
     g_autofree char *caller = g_strdup(named ? request->caller.name : request->caller.from);
-    if (!sha256_check(sum, "/sha256", fault) || !blob_store_enter(store, kind, caller, fault))
+    if (!sha256_check(sum, "/sha256", fault) ||
+        !blob_store_begin_transfer(store, kind, caller, fault))
         return NULL;
     struct transfer *transfer = g_malloc0(size);
     transfer->store = store;

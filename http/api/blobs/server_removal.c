@@ -6,21 +6,21 @@
 #include "model/limits.h"
 #include "raft_fsm/blobs.h"
 
-#define ANSWER_MS 2000
+#define RESPONSE_MS 2000
 
 struct holder {
     struct request *request;
     uint64_t id;
     struct client_call *call;
-    GHashTable *missing; /* sums; NULL: it has not answered */
+    GHashTable *missing; /* sums; NULL: it has not responded */
     bool lacks_more;     /* than one page */
 };
 
 struct removal {
     struct holder holders[2 * LIMIT_SERVERS]; /* with those that are being replaced */
-    size_t count, answers;
+    size_t count, responses;
     const struct holder *leaving;
-    void (*go_on)(struct request *request);
+    void (*proceed)(struct request *request);
 };
 
 static void removal_free(void *data)
@@ -44,7 +44,7 @@ static gboolean is_not_among(void *sum, void *value, void *sums)
     return sums == NULL || !g_hash_table_contains(sums, sum);
 }
 
-/* If `other` has not answered, it may have every blob. */
+/* If `other` has not responded, it may have every blob. */
 static bool has_all_of(const struct holder *holder, const struct holder *other)
 {
     return holder->missing != NULL && !holder->lacks_more &&
@@ -65,7 +65,7 @@ static const struct holder *find_obstacle(const struct removal *removal)
     return complete > (removal->count - 1) / 2 ? NULL : behind;
 }
 
-static void conclude(struct request *request)
+static void decide(struct request *request)
 {
     const struct removal *removal = request->data;
     bool is_silent = removal->leaving->missing == NULL;
@@ -75,7 +75,7 @@ static void conclude(struct request *request)
     struct fault fault;
     request_stop_waiting(request);
     if (behind == NULL) {
-        removal->go_on(request);
+        removal->proceed(request);
         return;
     }
     fault_set(&fault, FAULT_CONFLICT, "",
@@ -87,9 +87,9 @@ static void conclude(struct request *request)
     response_fault(request, &fault);
 }
 
-static void read_list(struct holder *holder, const struct call_response *answer)
+static void read_list(struct holder *holder, const struct call_response *response)
 {
-    cJSON *list = json_parse(answer->body, answer->size, NULL);
+    cJSON *list = json_parse(response->body, response->size, NULL);
     const cJSON *items = cJSON_GetObjectItem(list, "items"), *blob = NULL;
     if (items != NULL)
         holder->missing = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -102,17 +102,18 @@ static void read_list(struct holder *holder, const struct call_response *answer)
     cJSON_Delete(list);
 }
 
-static void on_answer(struct call_response *answer, void *data)
+static void on_response(struct call_response *response, void *data)
 {
     struct holder *holder = data;
     if (g_steal_pointer(&holder->call) == NULL) return; /* the request has ended */
     struct removal *removal = holder->request->data;
-    if (answer->status == MHD_HTTP_OK) read_list(holder, answer);
-    if (++removal->answers == removal->count) conclude(holder->request);
+    if (response->status == MHD_HTTP_OK) read_list(holder, response);
+    if (++removal->responses == removal->count) decide(holder->request);
 }
 
 /* A server whose state is behind does not know what it lacks, hence min_index. */
-static const struct holder *ask(struct request *request, const Brood__ServerRecord *server)
+static const struct holder *request_missing(struct request *request,
+                                            const Brood__ServerRecord *server)
 {
     struct removal *removal = request->data;
     g_autofree char *path = g_strdup_printf(
@@ -122,9 +123,9 @@ static const struct holder *ask(struct request *request, const Brood__ServerReco
     const struct call_request call = {.method = "GET",
                                       .server = server->http,
                                       .path = path,
-                                      .timeout_ms = ANSWER_MS,
+                                      .timeout_ms = RESPONSE_MS,
                                       .data = holder,
-                                      .done = on_answer};
+                                      .done = on_response};
     *holder = (struct holder){.request = request, .id = server->id};
     holder->call = call_send(request->thread->client, &call);
     return holder;
@@ -136,21 +137,22 @@ static bool is_member(const Brood__ServerRecord *server)
 }
 
 void blobs_check_server_removal(struct request *request, uint64_t id,
-                                void (*go_on)(struct request *request))
+                                void (*proceed)(struct request *request))
 {
     const struct state *state = request_read_lock(request);
     if (state_next_blob(state, NULL) == NULL || !is_member(state_find_server(state, id))) {
         request_read_unlock(request);
-        go_on(request);
+        proceed(request);
         return;
     }
     struct removal *removal = g_new0(struct removal, 1);
-    removal->go_on = go_on;
+    removal->proceed = proceed;
     request_set_data(request, removal, removal_free);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (server->id == id) removal->leaving = ask(request, server);
-        else if (is_member(server)) ask(request, server); /* sent after the lock is released */
+        if (server->id == id) removal->leaving = request_missing(request, server);
+        else if (is_member(server))
+            request_missing(request, server); /* sent after the lock is released */
     }
     request_read_unlock(request);
     request->cancel = cancel_calls;

@@ -5,10 +5,10 @@
 
 #include "http/request.h"
 
-/* On the leader. Calls `go_on` if a majority of the other servers have every blob that server `id`
- * has, or if that one answers neither HTTP nor Raft. Otherwise answers 409, retryable.
- * Uses request->data. */
+/* On the leader. Calls `proceed` if a majority of the other servers have every blob that server
+ * `id` has, or if that one responds to neither HTTP nor Raft. Otherwise responds with 409,
+ * retryable. Uses request->data. */
 void blobs_check_server_removal(struct request *request, uint64_t id,
-                                void (*go_on)(struct request *request));
+                                void (*proceed)(struct request *request));
 
 #endif

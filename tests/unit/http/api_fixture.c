@@ -33,7 +33,7 @@ struct trial {
 
 static struct trial trials[SERVERS_MAX];
 static struct raft_node_member members[SERVERS_MAX];
-static size_t trial_count, asked_trial;
+static size_t trial_count, selected_trial;
 
 /* ------------------------------------------------------------------ the server */
 
@@ -59,12 +59,12 @@ static void wait_for_leader(void)
 {
     size_t known = 0;
     for (int i = 0; i < PATIENCE_MS / 20; i++) {
-        asked_trial = known;
-        struct answer *answer = ask("GET", "/v1/cluster", "", NULL);
-        if (answer->status != 200 || text_of(answer->json, "servers/0/http") == NULL) {
+        selected_trial = known;
+        struct response *response = send_request("GET", "/v1/cluster", "", NULL);
+        if (response->status != 200 || text_of(response->json, "servers/0/http") == NULL) {
             nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL);
         } else if (++known == trial_count) {
-            asked_trial = (size_t)number_of(answer->json, "leader/id") - 1;
+            selected_trial = (size_t)number_of(response->json, "leader/id") - 1;
             return;
         }
     }
@@ -109,7 +109,7 @@ static void open_servers(size_t count)
 
     g_log_set_fatal_mask("GLib", G_LOG_LEVEL_CRITICAL); /* a misuse of GLib fails the test */
     trial_count = count;
-    asked_trial = 0;
+    selected_trial = 0;
     for (size_t i = 0; i < count; i++) {
         open_trial(&trials[i], i + 1, count);
         members[i] = (struct raft_node_member){i + 1, trials[i].raft, trials[i].http};
@@ -148,27 +148,29 @@ void api_close(void)
     }
 }
 
-void api_ask_server(size_t i)
+void api_select_server(size_t i)
 {
-    asked_trial = i % trial_count;
+    selected_trial = i % trial_count;
 }
 
 size_t api_leader(void)
 {
-    return (size_t)number_of(ask("GET", "/v1/cluster?stale", "", NULL)->json, "leader/id") - 1;
+    return (size_t)number_of(send_request("GET", "/v1/cluster?stale", "", NULL)->json,
+                             "leader/id") -
+           1;
 }
 
 unsigned api_port(void)
 {
-    return http_server_port(trials[asked_trial].http_server);
+    return http_server_port(trials[selected_trial].http_server);
 }
 
 void api_fail(const char *why)
 {
-    server_status_fail(server_controlplane(trials[asked_trial].server)->status, why);
+    server_status_fail(server_controlplane(trials[selected_trial].server)->status, why);
     /* The HTTP threads cache the status. Tell them as the loop would, and wait until they have
      * heard, which an idle one does when a connection comes. */
-    struct http_server *server = trials[asked_trial].http_server;
+    struct http_server *server = trials[selected_trial].http_server;
     for (unsigned i = 0; i < server->thread_count; i++) {
         struct http_thread *thread = &server->threads[i];
         http_thread_notify(thread);
@@ -181,9 +183,9 @@ void api_fail(const char *why)
     }
 }
 
-void api_exhaust_answer_budget(void)
+void api_exhaust_assignment_budget(void)
 {
-    struct http_server *server = trials[asked_trial].http_server;
+    struct http_server *server = trials[selected_trial].http_server;
     for (unsigned i = 0; i < server->thread_count; i++)
         server->threads[i].assignment_budget.full_at_ms = INT64_MAX;
 }
@@ -195,7 +197,7 @@ static void proposed(struct operation *operation)
 
 void api_begin_era(void)
 {
-    struct controlplane *plane = server_controlplane(trials[asked_trial].server);
+    struct controlplane *plane = server_controlplane(trials[selected_trial].server);
     g_autoptr(GAsyncQueue) done = g_async_queue_new();
     struct operation operation = {.done = proposed, .data = done};
     Brood__Command *command =
@@ -226,7 +228,7 @@ void send_text(int fd, const char *text)
     size_t size = strlen(text);
     while (size > 0) {
         ssize_t sent = send(fd, text, size, MSG_NOSIGNAL);
-        if (sent <= 0) return; /* it has answered and closed: the answer tells */
+        if (sent <= 0) return; /* it has responded and closed: the response tells */
         text += sent;
         size -= (size_t)sent;
     }
@@ -254,33 +256,33 @@ char *read_until(int fd, const char *wanted)
     return g_string_free(text, FALSE);
 }
 
-static void parse(char *text, struct answer *answer)
+static void parse(char *text, struct response *response)
 {
     char *end = strstr(text, "\r\n\r\n");
 
     ck_assert_msg(end != NULL, "no whole answer: %s", text);
-    answer->head = g_strndup(text, end + 2 - text);
-    answer->body = g_strdup(end + 4);
-    answer->json = cJSON_Parse(answer->body);
-    answer->status = (unsigned)g_ascii_strtoull(text + strlen("HTTP/1.1 "), NULL, 10);
+    response->head = g_strndup(text, end + 2 - text);
+    response->body = g_strdup(end + 4);
+    response->json = cJSON_Parse(response->body);
+    response->status = (unsigned)g_ascii_strtoull(text + strlen("HTTP/1.1 "), NULL, 10);
 }
 
-/* Takes it over, until three more were asked for. The test's own thread only. */
-static struct answer *keep(const struct answer *answer)
+/* Takes it over, until three more were requested. The test's own thread only. */
+static struct response *keep(const struct response *response)
 {
-    static struct answer kept[4];
+    static struct response kept[4];
     static unsigned next;
-    struct answer *place = &kept[next++ % G_N_ELEMENTS(kept)];
+    struct response *place = &kept[next++ % G_N_ELEMENTS(kept)];
 
     g_free(place->head);
     g_free(place->body);
     cJSON_Delete(place->json);
-    *place = *answer;
+    *place = *response;
     return place;
 }
 
-static void ask_into(struct answer *answer, const char *method, const char *path,
-                     const char *headers, const char *body)
+static void send_into(struct response *response, const char *method, const char *path,
+                      const char *headers, const char *body)
 {
     int fd = api_connect();
     GString *text = g_string_new(NULL);
@@ -293,71 +295,74 @@ static void ask_into(struct answer *answer, const char *method, const char *path
     send_text(fd, request);
     while (receive(fd, text, 4 * PATIENCE_MS)) {}
     close(fd);
-    parse(text->str, answer);
+    parse(text->str, response);
     g_string_free(text, TRUE);
 }
 
-struct answer *ask(const char *method, const char *path, const char *headers, const char *body)
+struct response *send_request(const char *method, const char *path, const char *headers,
+                              const char *body)
 {
-    struct answer answer;
-    ask_into(&answer, method, path, headers, body);
-    return keep(&answer);
+    struct response response;
+    send_into(&response, method, path, headers, body);
+    return keep(&response);
 }
 
-struct answer *expect(unsigned status, const char *method, const char *path, const char *body)
+struct response *expect(unsigned status, const char *method, const char *path, const char *body)
 {
-    struct answer *answer = ask(method, path, "Content-Type: application/json\r\n", body);
-    ck_assert_msg(answer->status == status, "%s %s: %u, not %u:\n%s", method, path, answer->status,
-                  status, answer->body);
-    return answer;
+    struct response *response =
+        send_request(method, path, "Content-Type: application/json\r\n", body);
+    ck_assert_msg(response->status == status, "%s %s: %u, not %u:\n%s", method, path,
+                  response->status, status, response->body);
+    return response;
 }
 
-struct answer *expect_problem(const char *code, const char *field, const char *method,
-                              const char *path, const char *body)
+struct response *expect_problem(const char *code, const char *field, const char *method,
+                                const char *path, const char *body)
 {
-    struct answer *answer = ask(method, path, "Content-Type: application/json\r\n", body);
-    ck_assert_msg(answer->json != NULL, "%s %s: %s", method, path, answer->body);
-    ck_assert_msg(g_strcmp0(text_of(answer->json, "code"), code) == 0, "%s %s: not %s:\n%s", method,
-                  path, code, answer->body);
-    ck_assert_str_eq(header(answer, "Content-Type"), "application/problem+json");
-    ck_assert_uint_eq((unsigned)number_of(answer->json, "status"), answer->status);
-    if (field != NULL) ck_assert_str_eq(text_of(answer->json, "field"), field);
-    ck_assert_str_ne(text_of(answer->json, "detail"), "");
-    return answer;
+    struct response *response =
+        send_request(method, path, "Content-Type: application/json\r\n", body);
+    ck_assert_msg(response->json != NULL, "%s %s: %s", method, path, response->body);
+    ck_assert_msg(g_strcmp0(text_of(response->json, "code"), code) == 0, "%s %s: not %s:\n%s",
+                  method, path, code, response->body);
+    ck_assert_str_eq(header(response, "Content-Type"), "application/problem+json");
+    ck_assert_uint_eq((unsigned)number_of(response->json, "status"), response->status);
+    if (field != NULL) ck_assert_str_eq(text_of(response->json, "field"), field);
+    ck_assert_str_ne(text_of(response->json, "detail"), "");
+    return response;
 }
 
-struct asked {
+struct async_request {
     pthread_t thread;
     char *method, *path, *body;
-    struct answer answer;
+    struct response response;
     gint done;
 };
 
-static void *ask_now(void *data)
+static void *send_now(void *data)
 {
-    struct asked *asked = data;
-    ask_into(&asked->answer, asked->method, asked->path, "Content-Type: application/json\r\n",
-             asked->body);
-    g_atomic_int_set(&asked->done, 1);
+    struct async_request *async = data;
+    send_into(&async->response, async->method, async->path, "Content-Type: application/json\r\n",
+              async->body);
+    g_atomic_int_set(&async->done, 1);
     return NULL;
 }
 
-struct asked *ask_later(const char *method, const char *path, const char *body)
+struct async_request *send_async(const char *method, const char *path, const char *body)
 {
-    struct asked *asked = g_new0(struct asked, 1);
-    asked->method = g_strdup(method);
-    asked->path = g_strdup(path);
-    asked->body = g_strdup(body);
-    ck_assert_int_eq(pthread_create(&asked->thread, NULL, ask_now, asked), 0);
-    return asked;
+    struct async_request *async = g_new0(struct async_request, 1);
+    async->method = g_strdup(method);
+    async->path = g_strdup(path);
+    async->body = g_strdup(body);
+    ck_assert_int_eq(pthread_create(&async->thread, NULL, send_now, async), 0);
+    return async;
 }
 
 void wait_for_waiting(unsigned count)
 {
     static const char gauge[] = "\nbrood_http_waiting ";
     for (int i = 0; i < PATIENCE_MS / 10; i++) {
-        const struct answer *answer = ask("GET", "/metrics", "", NULL);
-        const char *at = strstr(answer->body, gauge);
+        const struct response *response = send_request("GET", "/metrics", "", NULL);
+        const char *at = strstr(response->body, gauge);
         ck_assert_ptr_nonnull(at);
         if (g_ascii_strtod(at + strlen(gauge), NULL) >= count) return;
         g_usleep(10000);
@@ -365,28 +370,28 @@ void wait_for_waiting(unsigned count)
     ck_abort_msg("%u requests do not wait", count);
 }
 
-bool asked_is_done(struct asked *asked)
+bool async_is_done(struct async_request *async)
 {
-    return g_atomic_int_get(&asked->done) == 1;
+    return g_atomic_int_get(&async->done) == 1;
 }
 
-struct answer *asked_answer(struct asked *asked)
+struct response *async_wait(struct async_request *async)
 {
-    struct answer *answer = NULL;
-    pthread_join(asked->thread, NULL);
-    answer = keep(&asked->answer);
-    g_free(asked->method);
-    g_free(asked->path);
-    g_free(asked->body);
-    g_free(asked);
-    return answer;
+    struct response *response = NULL;
+    pthread_join(async->thread, NULL);
+    response = keep(&async->response);
+    g_free(async->method);
+    g_free(async->path);
+    g_free(async->body);
+    g_free(async);
+    return response;
 }
 
-const char *header(const struct answer *answer, const char *name)
+const char *header(const struct response *response, const char *name)
 {
     static char value[512];
     g_autofree char *line = g_strdup_printf("\r\n%s:", name);
-    const char *at = strstr(answer->head, line);
+    const char *at = strstr(response->head, line);
     if (at == NULL) return NULL;
     at += strlen(line);
     g_strlcpy(value, at, MIN(sizeof value, strcspn(at, "\r") + 1));
@@ -413,9 +418,9 @@ double number_of(const cJSON *object, const char *path)
     return cJSON_GetNumberValue(member_of(object, path));
 }
 
-uint64_t index_of(const struct answer *answer)
+uint64_t index_of(const struct response *response)
 {
-    const char *value = header(answer, "X-Brood-Index");
+    const char *value = header(response, "X-Brood-Index");
     ck_assert_ptr_nonnull(value);
     return g_ascii_strtoull(value, NULL, 10);
 }

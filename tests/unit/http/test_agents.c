@@ -12,15 +12,15 @@ static uint64_t session;
 
 static void join_node(void)
 {
-    struct answer *answer = expect(200, "PUT", "/v1/agents/n1", REGISTRATION);
-    session = (uint64_t)number_of(answer->json, "session");
+    struct response *response = expect(200, "PUT", "/v1/agents/n1", REGISTRATION);
+    session = (uint64_t)number_of(response->json, "session");
     ck_assert_uint_gt(session, 0);
-    ck_assert_double_eq(number_of(answer->json, "lease_ms"), API_LEASE_MS);
-    ck_assert(g_str_has_prefix(text_of(answer->json, "servers/0"), "127.0.0.1:"));
+    ck_assert_double_eq(number_of(response->json, "lease_ms"), API_LEASE_MS);
+    ck_assert(g_str_has_prefix(text_of(response->json, "servers/0"), "127.0.0.1:"));
 }
 
 /* The node's assignments after an index, once there is one. */
-static struct answer *assignments(uint64_t after)
+static struct response *assignments(uint64_t after)
 {
     g_autofree char *path =
         g_strdup_printf("/v1/agents/n1/assignments?wait_ms=5000&index=%" G_GUINT64_FORMAT, after);
@@ -40,13 +40,13 @@ static void report(const char *name, double epoch, const char *fields)
 static const cJSON *assignment_of(const char *name, uint64_t after)
 {
     for (int i = 0; i < 20; i++) {
-        struct answer *answer = assignments(after);
+        struct response *response = assignments(after);
         const cJSON *item = NULL;
-        cJSON_ArrayForEach(item, cJSON_GetObjectItem(answer->json, "assignments"))
+        cJSON_ArrayForEach(item, cJSON_GetObjectItem(response->json, "assignments"))
         {
             if (strcmp(text_of(item, "spec/name"), name) == 0) return item;
         }
-        after = (uint64_t)number_of(answer->json, "index");
+        after = (uint64_t)number_of(response->json, "index");
     }
     ck_abort_msg("'%s' is not assigned", name);
     return NULL;
@@ -71,98 +71,98 @@ static double start_child(const char *name)
 START_TEST(a_node_joins_and_keeps_its_lease)
 {
     g_autofree char *lease = NULL, *old = NULL;
-    struct answer *answer = NULL;
+    struct response *response = NULL;
 
     expect_problem("not_found", NULL, "GET", "/v1/agents/n1/assignments", NULL);
     expect_problem("invalid", "/boot_id", "PUT", "/v1/agents/n1", "{\"id\":\"a1\"}");
     join_node();
     lease = g_strdup_printf("{\"session\":%" G_GUINT64_FORMAT "}", session);
     old = g_strdup_printf("{\"session\":%" G_GUINT64_FORMAT "}", session - 1);
-    answer = expect(200, "POST", "/v1/agents/n1/lease", lease);
-    ck_assert_double_eq(number_of(answer->json, "lease_ms"), API_LEASE_MS);
+    response = expect(200, "POST", "/v1/agents/n1/lease", lease);
+    ck_assert_double_eq(number_of(response->json, "lease_ms"), API_LEASE_MS);
     expect_problem("conflict", NULL, "POST", "/v1/agents/n1/lease", old);
     expect_problem("invalid", "/session", "POST", "/v1/agents/n1/lease", "{}");
-    answer = expect(200, "GET", "/v1/nodes/n1", NULL);
-    ck_assert_str_eq(text_of(answer->json, "state"), "ready");
-    ck_assert_double_gt(number_of(answer->json, "lease_remaining_ms"), 5000);
-    ck_assert_str_eq(text_of(answer->json, "labels/zone"), "a");
-    answer = expect(200, "PATCH", "/v1/nodes/n1", "{\"labels\":{\"zone\":\"b\"}}");
-    ck_assert_str_eq(text_of(answer->json, "labels/zone"), "b");
+    response = expect(200, "GET", "/v1/nodes/n1", NULL);
+    ck_assert_str_eq(text_of(response->json, "state"), "ready");
+    ck_assert_double_gt(number_of(response->json, "lease_remaining_ms"), 5000);
+    ck_assert_str_eq(text_of(response->json, "labels/zone"), "a");
+    response = expect(200, "PATCH", "/v1/nodes/n1", "{\"labels\":{\"zone\":\"b\"}}");
+    ck_assert_str_eq(text_of(response->json, "labels/zone"), "b");
     expect_problem("invalid", "/label", "PATCH", "/v1/nodes/n1", "{\"label\":1}");
-    answer = expect(200, "POST", "/v1/nodes/n1/drain", "{\"deadline_ms\":1000}");
-    ck_assert_str_eq(text_of(answer->json, "state"), "drained"); /* it has no children */
-    answer = expect(200, "POST", "/v1/nodes/n1/undrain", NULL);
-    ck_assert_str_eq(text_of(answer->json, "state"), "ready");
+    response = expect(200, "POST", "/v1/nodes/n1/drain", "{\"deadline_ms\":1000}");
+    ck_assert_str_eq(text_of(response->json, "state"), "drained"); /* it has no children */
+    response = expect(200, "POST", "/v1/nodes/n1/undrain", NULL);
+    ck_assert_str_eq(text_of(response->json, "state"), "ready");
 }
 END_TEST
 
 START_TEST(an_agent_hears_what_to_run_and_says_how_it_goes)
 {
     double epoch = 0;
-    struct answer *answer = NULL;
-    struct asked *asked = NULL;
+    struct response *response = NULL;
+    struct async_request *async = NULL;
     uint64_t index = 0;
 
     join_node();
     expect(201, "PUT", "/v1/children/db", SPEC);
-    asked = ask_later("GET", "/v1/names/web?wait=running&timeout_ms=10000", NULL);
-    ck_assert_uint_eq(asked_answer(asked)->status, 404); /* there is nothing to wait for */
+    async = send_async("GET", "/v1/names/web?wait=running&timeout_ms=10000", NULL);
+    ck_assert_uint_eq(async_wait(async)->status, 404); /* there is nothing to wait for */
     epoch = start_child("web");
-    answer = expect(200, "GET", "/v1/names/web?wait=running", NULL);
-    ck_assert_str_eq(text_of(answer->json, "address"), "10.0.0.1");
-    ck_assert_double_eq(number_of(answer->json, "fence"), epoch * 65536 + 1);
+    response = expect(200, "GET", "/v1/names/web?wait=running", NULL);
+    ck_assert_str_eq(text_of(response->json, "address"), "10.0.0.1");
+    ck_assert_double_eq(number_of(response->json, "fence"), epoch * 65536 + 1);
     g_autofree char *fence = g_strdup_printf("{\"fence\":%.0f}", epoch * 65536 + 1);
-    answer = expect(200, "POST", "/v1/names/web/check", fence);
-    ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(answer->json, "current")));
-    answer = expect(200, "POST", "/v1/names/web/check", "{\"fence\":1}");
-    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(answer->json, "current")));
+    response = expect(200, "POST", "/v1/names/web/check", fence);
+    ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(response->json, "current")));
+    response = expect(200, "POST", "/v1/names/web/check", "{\"fence\":1}");
+    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(response->json, "current")));
     assignment_of("db",
                   0); /* assigned, and not started yet: it has no token that could be current */
-    answer = expect(200, "POST", "/v1/names/db/check", "{\"fence\":0}");
-    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(answer->json, "current")));
+    response = expect(200, "POST", "/v1/names/db/check", "{\"fence\":0}");
+    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(response->json, "current")));
     expect(200, "POST", "/v1/children/web/signal", "{\"signal\":\"SIGHUP\"}");
 
     index = index_of(expect(200, "GET", "/v1/children/web", NULL));
-    asked = ask_later("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000", NULL);
+    async = send_async("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000", NULL);
     ck_assert_str_eq(text_of(assignment_of("web", index), "want"), "down");
-    ck_assert(!asked_is_done(asked));
+    ck_assert(!async_is_done(async));
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
-    answer = asked_answer(asked);
-    ck_assert_uint_eq(answer->status, 200);
-    ck_assert_str_eq(text_of(answer->json, "state"), "stopped");
+    response = async_wait(async);
+    ck_assert_uint_eq(response->status, 200);
+    ck_assert_str_eq(text_of(response->json, "state"), "stopped");
 }
 END_TEST
 
 START_TEST(waiting_ends_with_the_reason_when_it_cannot_be)
 {
     double epoch = 0;
-    struct answer *answer = NULL;
-    struct asked *asked = NULL;
+    struct response *response = NULL;
+    struct async_request *async = NULL;
 
-    answer = expect_problem("conflict", NULL, "PUT", "/v1/children/web?wait=running", SPEC);
-    ck_assert_str_eq(text_of(answer->json, "child/spec/name"),
+    response = expect_problem("conflict", NULL, "PUT", "/v1/children/web?wait=running", SPEC);
+    ck_assert_str_eq(text_of(response->json, "child/spec/name"),
                      "web"); /* it is there all the same */
-    ck_assert_ptr_nonnull(strstr(text_of(answer->json, "detail"), "no node"));
+    ck_assert_ptr_nonnull(strstr(text_of(response->json, "detail"), "no node"));
     expect(204, "DELETE", "/v1/children/web?wait", NULL);
     join_node();
     epoch = start_child("web");
     expect_problem("timeout", NULL, "POST", "/v1/children/web/stop?wait=stopped&timeout_ms=100",
                    NULL);
-    asked = ask_later("DELETE", "/v1/children/web?wait&timeout_ms=10000", NULL);
-    for (int i = 0; i < 100 && !asked_is_done(asked); i++) {
-        answer = expect(200, "GET", "/v1/children/web", NULL);
-        if (strstr(text_of(answer->json, "reason"), "removed") != NULL) break;
+    async = send_async("DELETE", "/v1/children/web?wait&timeout_ms=10000", NULL);
+    for (int i = 0; i < 100 && !async_is_done(async); i++) {
+        response = expect(200, "GET", "/v1/children/web", NULL);
+        if (strstr(text_of(response->json, "reason"), "removed") != NULL) break;
     }
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
-    ck_assert_uint_eq(asked_answer(asked)->status, 204);
+    ck_assert_uint_eq(async_wait(async)->status, 204);
     epoch = start_child("bad");
-    asked = ask_later("GET", "/v1/names/bad?wait=running&timeout_ms=10000", NULL);
-    ck_assert_uint_eq(asked_answer(asked)->status, 200);
+    async = send_async("GET", "/v1/names/bad?wait=running&timeout_ms=10000", NULL);
+    ck_assert_uint_eq(async_wait(async)->status, 200);
     report(
         "bad", epoch,
         "\"state\":\"failed\",\"ended\":true,\"failure\":\"bad_command\",\"reason\":\"no such\"");
-    answer = expect_problem("conflict", NULL, "GET", "/v1/names/bad?wait=running", NULL);
-    ck_assert_ptr_nonnull(strstr(text_of(answer->json, "detail"), "no such"));
+    response = expect_problem("conflict", NULL, "GET", "/v1/names/bad?wait=running", NULL);
+    ck_assert_ptr_nonnull(strstr(text_of(response->json, "detail"), "no such"));
 }
 END_TEST
 
@@ -174,10 +174,10 @@ START_TEST(one_that_runs_too_short_a_time_is_said_to)
     g_autofree char *fields =
         g_strdup_printf("\"state\":\"running\",\"pid\":78,\"started_at\":\"%s\"", time);
     report("web", start_child("web"), fields);
-    struct answer *answer =
+    struct response *response =
         expect_problem("timeout", NULL, "PUT",
                        "/v1/children/web?wait=running&timeout_ms=100&stable_ms=60000", SPEC);
-    ck_assert_ptr_nonnull(strstr(text_of(answer->json, "detail"), "stable_ms"));
+    ck_assert_ptr_nonnull(strstr(text_of(response->json, "detail"), "stable_ms"));
 }
 END_TEST
 
@@ -198,9 +198,9 @@ START_TEST(logs_come_from_the_agent_or_say_why_not)
     join_node();
     expect_problem("not_found", NULL, "GET", "/v1/children/web/logs", NULL);
     start_child("web");
-    struct answer *answer =
+    struct response *response =
         expect_problem("unavailable", NULL, "GET", "/v1/children/web/logs", NULL);
-    ck_assert_str_eq(header(answer, "Retry-After"), "1");
+    ck_assert_str_eq(header(response, "Retry-After"), "1");
 }
 END_TEST
 
@@ -213,14 +213,14 @@ static int64_t held_poll_ms(unsigned number, bool moves)
     double epoch = start_child(name);
     g_autofree char *poll =
         g_strdup_printf("/v1/agents/n1/assignments?wait_ms=5000&index=%.0f", epoch - 1);
-    api_exhaust_answer_budget();
+    api_exhaust_assignment_budget();
     int64_t began_us = g_get_monotonic_time();
-    struct asked *asked = ask_later("GET", poll, NULL);
+    struct async_request *async = send_async("GET", poll, NULL);
     if (moves) {
         expect(200, "POST", restart, NULL);
         report(name, epoch, "\"state\":\"stopped\",\"ended\":true");
     }
-    ck_assert_uint_eq(asked_answer(asked)->status, 200);
+    ck_assert_uint_eq(async_wait(async)->status, 200);
     return (g_get_monotonic_time() - began_us) / 1000;
 }
 

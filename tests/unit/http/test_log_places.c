@@ -5,7 +5,7 @@
 static struct state *state;
 static uint64_t created;
 
-static void do_it(Brood__Command *command)
+static void apply_command(Brood__Command *command)
 {
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
@@ -14,7 +14,7 @@ static void set_up(void)
 {
     state = state_new();
     run_child(state, "web", "n1");
-    do_it(register_node("n2", "n2", "boot"));
+    apply_command(register_node("n2", "n2", "boot"));
     created = state_child(state, "web")->create_index;
 }
 
@@ -31,20 +31,20 @@ static uint64_t epoch(void)
 /* Its assignment ends, and the next one begins. */
 static void run_on(const char *node)
 {
-    do_it(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
-    do_it(assign(state, "web", node));
-    do_it(report(state, "web", BROOD__CHILD_STATE__RUNNING, false));
+    apply_command(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    apply_command(assign(state, "web", node));
+    apply_command(report(state, "web", BROOD__CHILD_STATE__RUNNING, false));
 }
 
 static void expect_next(uint64_t after, uint64_t next_epoch, const char *node)
 {
     struct log_place next = {0};
-    ck_assert_int_eq(log_place_next(state, "web", created, after, &next), LOG_TURN_EPOCH);
+    ck_assert_int_eq(log_place_next(state, "web", created, after, &next), LOG_NEXT_EPOCH);
     ck_assert_uint_eq(next.epoch, next_epoch);
     ck_assert_str_eq(next.node, node);
 }
 
-static enum log_turn turn_after(uint64_t after)
+static enum log_next next_after(uint64_t after)
 {
     struct log_place next = {0};
     return log_place_next(state, "web", created, after, &next);
@@ -63,18 +63,18 @@ START_TEST(each_epoch_is_found_where_it_ran)
     ck_assert_str_eq(log_place_of(state, web, second + 1000), "n1"); /* who knows, if not it */
     expect_next(first, second, "n2");                                /* though it is over already */
     expect_next(second, epoch(), "n1");
-    ck_assert_int_eq(turn_after(epoch()), LOG_TURN_NONE);
+    ck_assert_int_eq(next_after(epoch()), LOG_NEXT_NONE);
 }
 END_TEST
 
 START_TEST(an_epoch_has_its_turn_once_it_has_been_started)
 {
     uint64_t first = epoch();
-    do_it(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
-    ck_assert_int_eq(turn_after(first), LOG_TURN_NONE);
-    do_it(assign(state, "web", "n2"));
-    ck_assert_int_eq(turn_after(first), LOG_TURN_NONE);
-    do_it(report(state, "web", BROOD__CHILD_STATE__RUNNING, false));
+    apply_command(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert_int_eq(next_after(first), LOG_NEXT_NONE);
+    apply_command(assign(state, "web", "n2"));
+    ck_assert_int_eq(next_after(first), LOG_NEXT_NONE);
+    apply_command(report(state, "web", BROOD__CHILD_STATE__RUNNING, false));
     expect_next(first, epoch(), "n2");
 }
 END_TEST
@@ -84,14 +84,14 @@ START_TEST(a_removed_child_is_not_followed_by_another_of_its_name)
     uint64_t first = epoch();
     run_on("n2");
     uint64_t last = epoch();
-    do_it(child_request("web", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
-    ck_assert_int_eq(turn_after(last), LOG_TURN_NONE); /* it may still have something to say */
-    do_it(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    apply_command(child_request("web", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
+    ck_assert_int_eq(next_after(last), LOG_NEXT_NONE); /* it may still have something to say */
+    apply_command(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     ck_assert_ptr_null(state_child(state, "web"));
-    ck_assert_int_eq(turn_after(last), LOG_TURN_REMOVED);
+    ck_assert_int_eq(next_after(last), LOG_NEXT_REMOVED);
     run_child(state, "web", "n1");
     expect_next(first, last, "n2");
-    ck_assert_int_eq(turn_after(last), LOG_TURN_REMOVED);
+    ck_assert_int_eq(next_after(last), LOG_NEXT_REMOVED);
 }
 END_TEST
 

@@ -1,5 +1,5 @@
-/* Messages to children, where the agent of their node is one that the test plays: what it is asked,
- * and what becomes of answers that make no sense. */
+/* Messages to children, where the agent of their node is one that the test plays: what it receives,
+ * and what becomes of responds that make no sense. */
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -15,14 +15,14 @@
     "{\"command\":[\"/bin/sleep\",\"1000\"],\"channel\":true,\"groups\":[\"team\"],"               \
     "\"restart_limit\":{\"max\":5}}"
 
-/* The agent's HTTP, in a thread: answers each request with `answer` and keeps its body. */
+/* The agent's HTTP, in a thread: responds to each request with `response` and keeps its body. */
 static struct {
     pthread_t thread;
     int fd;
     unsigned port;
     gboolean ends;
     GMutex mutex;
-    char *answer; /* NULL: closes the connection instead */
+    char *response; /* NULL: closes the connection instead */
     char *heard;
 } agent;
 
@@ -52,14 +52,14 @@ static char *read_request(int fd)
 static void serve(int fd)
 {
     char *body = read_request(fd);
-    g_autofree char *answer = NULL;
+    g_autofree char *response = NULL;
 
     g_mutex_lock(&agent.mutex);
     g_free(agent.heard);
     agent.heard = body;
-    answer = g_strdup(agent.answer);
+    response = g_strdup(agent.response);
     g_mutex_unlock(&agent.mutex);
-    if (answer != NULL && write(fd, answer, strlen(answer)) < 0) return;
+    if (response != NULL && write(fd, response, strlen(response)) < 0) return;
 }
 
 static void *run_agent(void *data)
@@ -76,14 +76,14 @@ static void *run_agent(void *data)
     return NULL;
 }
 
-static void answer_with(unsigned status, const char *body)
+static void respond_with(unsigned status, const char *body)
 {
     g_mutex_lock(&agent.mutex);
-    g_free(agent.answer);
-    agent.answer = body == NULL ? NULL
-                                : g_strdup_printf("HTTP/1.1 %u X\r\nContent-Length: %zu\r\n"
-                                                  "Connection: close\r\n\r\n%s",
-                                                  status, strlen(body), body);
+    g_free(agent.response);
+    agent.response = body == NULL ? NULL
+                                  : g_strdup_printf("HTTP/1.1 %u X\r\nContent-Length: %zu\r\n"
+                                                    "Connection: close\r\n\r\n%s",
+                                                    status, strlen(body), body);
     g_mutex_unlock(&agent.mutex);
 }
 
@@ -140,35 +140,35 @@ static void tear_down(void)
     pthread_join(agent.thread, NULL);
     close(agent.fd);
     g_clear_pointer(&agent.heard, g_free);
-    g_clear_pointer(&agent.answer, g_free);
+    g_clear_pointer(&agent.response, g_free);
 }
 
-START_TEST(an_agent_is_asked_once_for_all_of_its_children_with_their_epochs)
+START_TEST(an_agent_gets_one_request_for_all_of_its_children_with_their_epochs)
 {
     double a = start_talker("a"), b = start_talker("b");
     g_autofree char *wanted =
         g_strdup_printf("{\"call\":true,\"timeout_ms\":700,\"to\":[{\"name\":\"a\",\"epoch\":%.0f},"
                         "{\"name\":\"b\",\"epoch\":%.0f}],\"body\":{\"n\":1.50}}",
                         a, b);
-    struct answer *answer = NULL;
+    struct response *response = NULL;
 
-    answer_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"
-                     "{\"name\":\"b\",\"status\":\"timeout\",\"code\":\"timeout\",\"detail\":\"\","
-                     "\"ms\":700}]}");
-    answer = expect(200, "POST", "/v1/groups/team/call?timeout_ms=700", "{ \"n\" : 1.50 }");
+    respond_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"
+                      "{\"name\":\"b\",\"status\":\"timeout\",\"code\":\"timeout\",\"detail\":\"\","
+                      "\"ms\":700}]}");
+    response = expect(200, "POST", "/v1/groups/team/call?timeout_ms=700", "{ \"n\" : 1.50 }");
     ck_assert_str_eq(agent.heard, wanted);
-    ck_assert_str_eq(answer->body,
+    ck_assert_str_eq(response->body,
                      "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"
                      "{\"name\":\"b\",\"status\":\"timeout\",\"code\":\"timeout\",\"detail\":\"\","
                      "\"ms\":700}]}");
-    answer = expect(202, "POST", "/v1/groups/team/messages", "1");
+    response = expect(202, "POST", "/v1/groups/team/messages", "1");
     ck_assert(strstr(agent.heard, "\"call\":false,\"timeout_ms\":5000,") != NULL);
-    ck_assert_double_eq(number_of(answer->json, "count"), 1);
-    ck_assert_str_eq(text_of(answer->json, "failed/0/name"), "b");
+    ck_assert_double_eq(number_of(response->json, "count"), 1);
+    ck_assert_str_eq(text_of(response->json, "failed/0/name"), "b");
 }
 END_TEST
 
-START_TEST(an_agents_word_about_a_child_is_the_answer)
+START_TEST(the_agents_result_for_a_child_is_the_response)
 {
     static const struct {
         const char *code;
@@ -181,11 +181,11 @@ START_TEST(an_agents_word_about_a_child_is_the_answer)
             g_strdup_printf("{\"replies\":[{\"name\":\"a\",\"status\":\"error\",\"code\":\"%s\","
                             "\"detail\":\"so it is\",\"ms\":1}]}",
                             codes[i].code);
-        answer_with(200, body);
-        struct answer *answer = expect(codes[i].status, "POST", "/v1/names/a/call", "1");
-        ck_assert_str_eq(text_of(answer->json, "detail"), "'a': so it is");
+        respond_with(200, body);
+        struct response *response = expect(codes[i].status, "POST", "/v1/names/a/call", "1");
+        ck_assert_str_eq(text_of(response->json, "detail"), "'a': so it is");
     }
-    answer_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\":7,\"ms\":1}]}");
+    respond_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\":7,\"ms\":1}]}");
     ck_assert_str_eq(expect(200, "POST", "/v1/names/a/call", "1")->body, "7");
     expect(202, "POST", "/v1/names/a/messages", "1");
 }
@@ -196,7 +196,7 @@ START_TEST(an_agent_that_makes_no_sense_is_not_believed)
     static const struct {
         unsigned status;
         const char *body, *code;
-    } answers[] = {
+    } responses[] = {
         {200, "", "internal"},
         {200, "{}", "internal"},
         {200, "[]", "internal"},
@@ -211,13 +211,13 @@ START_TEST(an_agent_that_makes_no_sense_is_not_believed)
         {0, NULL, "unknown_outcome"}, /* it hangs up */
     };
     start_talker("a");
-    for (size_t i = 0; i < G_N_ELEMENTS(answers); i++) {
-        answer_with(answers[i].status, answers[i].body);
-        expect_problem(answers[i].code, NULL, "POST", "/v1/names/a/call", "1");
+    for (size_t i = 0; i < G_N_ELEMENTS(responses); i++) {
+        respond_with(responses[i].status, responses[i].body);
+        expect_problem(responses[i].code, NULL, "POST", "/v1/names/a/call", "1");
     }
-    answer_with(200, "{}");
-    struct answer *answer = expect(200, "POST", "/v1/groups/team/call", "1");
-    ck_assert_str_eq(text_of(answer->json, "replies/0/status"), "error");
+    respond_with(200, "{}");
+    struct response *response = expect(200, "POST", "/v1/groups/team/call", "1");
+    ck_assert_str_eq(text_of(response->json, "replies/0/status"), "error");
 }
 END_TEST
 
@@ -227,8 +227,8 @@ START_TEST(an_agent_that_is_away_has_not_delivered_it)
     g_atomic_int_set(&agent.ends, 1);
     pthread_join(agent.thread, NULL);
     shutdown(agent.fd, SHUT_RDWR); /* listens no more */
-    struct answer *answer = expect(503, "POST", "/v1/names/a/messages", "1");
-    ck_assert_str_eq(text_of(answer->json, "code"), "unavailable");
+    struct response *response = expect(503, "POST", "/v1/names/a/messages", "1");
+    ck_assert_str_eq(text_of(response->json, "code"), "unavailable");
     g_atomic_int_set(&agent.ends, 0);
     ck_assert_int_eq(pthread_create(&agent.thread, NULL, run_agent, NULL), 0);
 }
@@ -260,8 +260,8 @@ TCase *messages_tests(void)
     TCase *tests = tcase_create("messages");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, an_agent_is_asked_once_for_all_of_its_children_with_their_epochs);
-    tcase_add_test(tests, an_agents_word_about_a_child_is_the_answer);
+    tcase_add_test(tests, an_agent_gets_one_request_for_all_of_its_children_with_their_epochs);
+    tcase_add_test(tests, the_agents_result_for_a_child_is_the_response);
     tcase_add_test(tests, an_agent_that_makes_no_sense_is_not_believed);
     tcase_add_test(tests, an_agent_that_is_away_has_not_delivered_it);
     tcase_add_test(tests, a_registered_name_has_no_channel);

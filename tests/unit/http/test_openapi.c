@@ -1,5 +1,5 @@
-/* The description says what is there: every route is in it, and every operation in it is asked
- * of a real server, with its example, and answers as it says. */
+/* The description says what is there: every route is in it, and every operation in it is called
+ * of a real server, with its example, and responds as it says. */
 #include "http/routes.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
@@ -123,7 +123,7 @@ START_TEST(every_reference_points_at_something)
 }
 END_TEST
 
-/* The path with its example, and what to ask beside it. */
+/* The path with its example, and what to send with it. */
 static char *target_of(const char *pattern, const cJSON *operation)
 {
     const char *query = text_of(operation, "x-try-query");
@@ -149,19 +149,20 @@ static void try_operation(const char *pattern, const char *method, const cJSON *
     const cJSON *example = cJSON_GetObjectItemCaseSensitive(
         cJSON_GetObjectItemCaseSensitive(content, "application/json"), "example");
     char *body = example == NULL ? NULL : cJSON_PrintUnformatted(example);
-    struct answer *answer = ask(upper, path, "Content-Type: application/json\r\n", body);
-    g_autofree char *status = g_strdup_printf("%u", answer->status);
+    struct response *response =
+        send_request(upper, path, "Content-Type: application/json\r\n", body);
+    g_autofree char *status = g_strdup_printf("%u", response->status);
 
     ck_assert_msg(
         cJSON_HasObjectItem(cJSON_GetObjectItemCaseSensitive(operation, "responses"), status),
-        "%s %s: %s is not described:\n%s", upper, path, status, answer->body);
-    ck_assert_msg(answer->status != 400, "%s %s: its example is refused:\n%s", upper, path,
-                  answer->body);
-    ck_assert_msg(answer->status != 404 || answer->json != NULL, "%s %s", upper, path);
+        "%s %s: %s is not described:\n%s", upper, path, status, response->body);
+    ck_assert_msg(response->status != 400, "%s %s: its example is refused:\n%s", upper, path,
+                  response->body);
+    ck_assert_msg(response->status != 404 || response->json != NULL, "%s %s", upper, path);
     cJSON_free(body);
 }
 
-START_TEST(every_operation_answers_as_described)
+START_TEST(every_operation_responds_as_described)
 {
     const cJSON *path = NULL, *operation = NULL;
     for (int removing = 0; removing < 2; removing++) { /* what removes comes last */
@@ -192,6 +193,6 @@ TCase *openapi_server_tests(void)
     TCase *tests = tcase_create("openapi examples");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up_server, tear_down_server);
-    tcase_add_test(tests, every_operation_answers_as_described);
+    tcase_add_test(tests, every_operation_responds_as_described);
     return tests;
 }

@@ -14,22 +14,22 @@ static void touch(const char *name)
     g_autofree char *path = g_strdup_printf("/v1/children/%s", name);
     g_autofree char *spec =
         g_strdup_printf("{\"command\":[\"/bin/sleep\",\"1000\"],\"description\":\"%d\"}", ++times);
-    struct answer *answer = ask("PUT", path, "", spec);
-    ck_assert_msg(answer->status == 200 || answer->status == 201, "%s", answer->body);
+    struct response *response = send_request("PUT", path, "", spec);
+    ck_assert_msg(response->status == 200 || response->status == 201, "%s", response->body);
 }
 
 /* The revision once the leader has nothing more to say about the children. */
 static uint64_t settled_index(void)
 {
     for (int i = 0; i < 1000; i++) {
-        struct answer *answer = expect(200, "GET", "/v1/children", NULL);
+        struct response *response = expect(200, "GET", "/v1/children", NULL);
         const cJSON *item = NULL;
         bool settled = true;
-        cJSON_ArrayForEach(item, cJSON_GetObjectItem(answer->json, "items"))
+        cJSON_ArrayForEach(item, cJSON_GetObjectItem(response->json, "items"))
         {
             settled = settled && *text_of(item, "reason") != '\0';
         }
-        if (settled) return index_of(answer);
+        if (settled) return index_of(response);
         usleep(20000);
     }
     ck_abort_msg("the children do not settle");
@@ -42,7 +42,7 @@ static char *blocking(const char *path, uint64_t index, unsigned wait_ms)
                            strchr(path, '?') == NULL ? '?' : '&', index, wait_ms);
 }
 
-START_TEST(a_blocking_query_answers_when_its_own_result_changes)
+START_TEST(a_blocking_query_responds_when_its_own_result_changes)
 {
     touch("web");
     touch("db");
@@ -50,24 +50,24 @@ START_TEST(a_blocking_query_answers_when_its_own_result_changes)
     g_autofree char *one = blocking("/v1/children/web", index, 20000);
     g_autofree char *list = blocking("/v1/children?prefix=w", index, 20000);
     g_autofree char *whereis = blocking("/v1/names/web?stale", index, 20000);
-    struct asked *asked[3] = {ask_later("GET", one, NULL), ask_later("GET", list, NULL),
-                              ask_later("GET", whereis, NULL)};
+    struct async_request *async[3] = {send_async("GET", one, NULL), send_async("GET", list, NULL),
+                                      send_async("GET", whereis, NULL)};
 
     wait_for_waiting(3);
     touch("db"); /* another's */
     usleep(100000);
     for (size_t i = 0; i < 3; i++)
-        ck_assert(!asked_is_done(asked[i]));
+        ck_assert(!async_is_done(async[i]));
     touch("web");
     for (size_t i = 0; i < 3; i++) {
-        struct answer *answer = asked_answer(asked[i]);
-        ck_assert_uint_eq(answer->status, 200);
-        ck_assert_uint_gt(index_of(answer), index);
+        struct response *response = async_wait(async[i]);
+        ck_assert_uint_eq(response->status, 200);
+        ck_assert_uint_gt(index_of(response), index);
     }
 }
 END_TEST
 
-START_TEST(a_blocking_query_answers_at_once_when_it_is_behind_and_at_its_time_limit)
+START_TEST(a_blocking_query_responds_at_once_when_it_is_behind_and_at_its_time_limit)
 {
     touch("web");
     uint64_t index = settled_index();
@@ -88,10 +88,10 @@ START_TEST(a_blocking_query_learns_that_its_child_has_gone)
     touch("web");
     uint64_t index = settled_index();
     g_autofree char *path = blocking("/v1/children/web", index, 20000);
-    struct asked *asked = ask_later("GET", path, NULL);
+    struct async_request *async = send_async("GET", path, NULL);
     wait_for_waiting(1);
     expect(202, "DELETE", "/v1/children/web", NULL);
-    ck_assert_uint_eq(asked_answer(asked)->status, 404);
+    ck_assert_uint_eq(async_wait(async)->status, 404);
     /* And later, from the same place, at once. */
     expect(404, "GET", path, NULL);
 }
@@ -106,9 +106,9 @@ START_TEST(a_revision_can_be_waited_for)
     g_autofree char *soon =
         g_strdup_printf("/v1/children/web?stale&min_index=%" G_GUINT64_FORMAT, index + 1);
     expect(200, "GET", now, NULL);
-    struct asked *asked = ask_later("GET", soon, NULL);
+    struct async_request *async = send_async("GET", soon, NULL);
     touch("db");
-    ck_assert_uint_ge(index_of(asked_answer(asked)), index + 1);
+    ck_assert_uint_ge(index_of(async_wait(async)), index + 1);
     expect_problem("timeout", "/min_index", "GET",
                    "/v1/children/web?stale&min_index=1000000&wait_ms=50", NULL);
     expect(200, "GET", "/v1/children/web?consistent", NULL);
@@ -141,21 +141,21 @@ START_TEST(events_come_as_lines_and_can_be_resumed)
     touch("web");
     touch("web");
     settled_index();
-    struct answer *answer = expect(200, "GET", "/v1/events?follow=false&name=web", NULL);
-    ck_assert_ptr_nonnull(strstr(answer->body, "\"type\":\"created\""));
-    ck_assert_ptr_nonnull(strstr(answer->body, "\"type\":\"updated\""));
-    answer = expect(200, "GET", "/v1/children/web/events", NULL);
-    ck_assert_str_eq(text_of(answer->json, "items/0/type"), "created");
+    struct response *response = expect(200, "GET", "/v1/events?follow=false&name=web", NULL);
+    ck_assert_ptr_nonnull(strstr(response->body, "\"type\":\"created\""));
+    ck_assert_ptr_nonnull(strstr(response->body, "\"type\":\"updated\""));
+    response = expect(200, "GET", "/v1/children/web/events", NULL);
+    ck_assert_str_eq(text_of(response->json, "items/0/type"), "created");
     g_autofree char *path =
         g_strdup_printf("/v1/events?follow=false&after=%" G_GUINT64_FORMAT, settled_index());
-    answer = expect(200, "GET", path, NULL);
-    ck_assert_ptr_null(strstr(answer->body, "\"type\""));
+    response = expect(200, "GET", path, NULL);
+    ck_assert_ptr_null(strstr(response->body, "\"type\""));
 }
 END_TEST
 
 START_TEST(an_index_that_was_lost_in_a_recovery_is_refused)
 {
-    static const char *const questions[][2] = {
+    static const char *const requests[][2] = {
         {"/v1/children?index=", "/index"},
         {"/v1/children?stale&min_index=", "/min_index"},
         {"/v1/events?follow=false&after=", "/after"},
@@ -164,14 +164,14 @@ START_TEST(an_index_that_was_lost_in_a_recovery_is_refused)
     touch("web");
     uint64_t copied = settled_index();
     api_begin_era();
-    struct answer *cluster = expect(200, "GET", "/v1/cluster", NULL);
+    struct response *cluster = expect(200, "GET", "/v1/cluster", NULL);
     ck_assert_uint_eq((uint64_t)number_of(cluster->json, "era"), 2);
     ck_assert(cJSON_IsTrue(cJSON_GetObjectItem(cluster->json, "settling")));
-    for (size_t i = 0; i < G_N_ELEMENTS(questions); i++) {
+    for (size_t i = 0; i < G_N_ELEMENTS(requests); i++) {
         /* Beyond what the server itself may have written since the list was read. */
         g_autofree char *lost =
-            g_strdup_printf("%s%" G_GUINT64_FORMAT, questions[i][0], copied + 1000);
-        expect_problem("conflict", questions[i][1], "GET", lost, NULL);
+            g_strdup_printf("%s%" G_GUINT64_FORMAT, requests[i][0], copied + 1000);
+        expect_problem("conflict", requests[i][1], "GET", lost, NULL);
     }
     uint64_t index = index_of(expect(200, "GET", "/v1/children", NULL));
     g_autofree char *present = blocking("/v1/children", index, 50);
@@ -179,7 +179,7 @@ START_TEST(an_index_that_was_lost_in_a_recovery_is_refused)
 }
 END_TEST
 
-/* Without a node one is told so after a second. But now nothing is started anywhere, and that
+/* Without a node the wait fails after a second. But now nothing is started anywhere, and that
  * passes. */
 START_TEST(who_waits_for_a_start_waits_over_the_time_after_a_recovery)
 {
@@ -190,19 +190,19 @@ START_TEST(who_waits_for_a_start_waits_over_the_time_after_a_recovery)
 }
 END_TEST
 
-START_TEST(an_index_above_the_present_one_is_answered_at_once)
+START_TEST(an_index_above_the_present_one_is_served_at_once)
 {
     static const char *const paths[] = {"/v1/children?index=1000000", "/v1/nodes?index=1000000",
                                         "/v1/events?after=1000000"};
     for (size_t i = 0; i < G_N_ELEMENTS(paths); i++) {
-        struct answer *answer = expect(409, "GET", paths[i], NULL);
-        ck_assert_str_eq(text_of(answer->json, "code"), "ahead");
-        ck_assert_str_eq(text_of(answer->json, "field"), i < 2 ? "/index" : "/after");
+        struct response *response = expect(409, "GET", paths[i], NULL);
+        ck_assert_str_eq(text_of(response->json, "code"), "ahead");
+        ck_assert_str_eq(text_of(response->json, "field"), i < 2 ? "/index" : "/after");
     }
 }
 END_TEST
 
-START_TEST(many_connections_are_all_answered)
+START_TEST(many_connections_are_all_served)
 {
     enum { connections = 256 };
     int fds[connections];
@@ -220,8 +220,8 @@ START_TEST(many_connections_are_all_answered)
 }
 END_TEST
 
-/* The answer to a write comes from another thread, through the loop. */
-START_TEST(a_write_is_answered_while_libmicrohttpd_has_more_to_do)
+/* The response to a write comes from another thread, through the loop. */
+START_TEST(a_write_is_served_while_libmicrohttpd_has_more_to_do)
 {
     busy_daemon_set(true);
     touch("web");
@@ -250,17 +250,18 @@ TCase *reading_tests(void)
     TCase *tests = tcase_create("reading");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, api_open, api_close);
-    tcase_add_test(tests, a_blocking_query_answers_when_its_own_result_changes);
-    tcase_add_test(tests, a_blocking_query_answers_at_once_when_it_is_behind_and_at_its_time_limit);
+    tcase_add_test(tests, a_blocking_query_responds_when_its_own_result_changes);
+    tcase_add_test(tests,
+                   a_blocking_query_responds_at_once_when_it_is_behind_and_at_its_time_limit);
     tcase_add_test(tests, a_blocking_query_learns_that_its_child_has_gone);
     tcase_add_test(tests, a_revision_can_be_waited_for);
     tcase_add_test(tests, events_stream_to_those_who_follow);
     tcase_add_test(tests, events_come_as_lines_and_can_be_resumed);
     tcase_add_test(tests, an_index_that_was_lost_in_a_recovery_is_refused);
     tcase_add_test(tests, who_waits_for_a_start_waits_over_the_time_after_a_recovery);
-    tcase_add_test(tests, an_index_above_the_present_one_is_answered_at_once);
-    tcase_add_test(tests, many_connections_are_all_answered);
-    tcase_add_test(tests, a_write_is_answered_while_libmicrohttpd_has_more_to_do);
+    tcase_add_test(tests, an_index_above_the_present_one_is_served_at_once);
+    tcase_add_test(tests, many_connections_are_all_served);
+    tcase_add_test(tests, a_write_is_served_while_libmicrohttpd_has_more_to_do);
     tcase_add_test(tests, closing_ends_what_waits);
     return tests;
 }

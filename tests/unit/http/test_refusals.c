@@ -11,10 +11,10 @@
 
 START_TEST(routes_and_methods)
 {
-    struct answer *answer = expect_problem("not_found", "", "GET", "/v1/nothing", NULL);
-    ck_assert_uint_eq(answer->status, 404);
-    answer = expect_problem("not_allowed", "", "POST", "/v1/children/web", NULL);
-    ck_assert_str_eq(header(answer, "Allow"), "GET, HEAD, PUT, DELETE");
+    struct response *response = expect_problem("not_found", "", "GET", "/v1/nothing", NULL);
+    ck_assert_uint_eq(response->status, 404);
+    response = expect_problem("not_allowed", "", "POST", "/v1/children/web", NULL);
+    ck_assert_str_eq(header(response, "Allow"), "GET, HEAD, PUT, DELETE");
     expect_problem("not_allowed", "", "BREW", "/v1/children", NULL);
     expect_problem("not_found", "", "GET", "/v1/children/", NULL);
     expect_problem("not_found", "", "POST", "/nothing", NULL);
@@ -67,18 +67,19 @@ START_TEST(bodies)
     expect_problem("invalid", "/fence", "POST", "/v1/names/web/check", "{\"fence\":\"x\"}");
     expect_problem("invalid", "/signal", "POST", "/v1/children/web/signal", "{\"signal\":\"HI\"}");
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL); /* nothing has changed */
-    struct answer *answer = ask("PUT", "/v1/children/web", "Content-Type: text/plain\r\n", SPEC);
-    ck_assert_str_eq(text_of(answer->json, "code"), "unsupported");
-    ck_assert_ptr_null(header(answer, "Allow")); /* which would say that PUT is not */
-    ck_assert_uint_eq(ask("PUT", "/v1/children/web", "", SPEC)->status, 201);
+    struct response *response =
+        send_request("PUT", "/v1/children/web", "Content-Type: text/plain\r\n", SPEC);
+    ck_assert_str_eq(text_of(response->json, "code"), "unsupported");
+    ck_assert_ptr_null(header(response, "Allow")); /* which would say that PUT is not */
+    ck_assert_uint_eq(send_request("PUT", "/v1/children/web", "", SPEC)->status, 201);
 }
 END_TEST
 
 START_TEST(sizes)
 {
     g_autofree char *large = g_strnfill(2 * MIB, ' ');
-    struct answer *answer = expect_problem("too_large", "", "PUT", "/v1/children/web", large);
-    ck_assert_uint_eq(answer->status, 413);
+    struct response *response = expect_problem("too_large", "", "PUT", "/v1/children/web", large);
+    ck_assert_uint_eq(response->status, 413);
     /* The size is only known as it comes. */
     int fd = api_connect();
     send_text(fd, "PUT /v1/children/web HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n");
@@ -88,7 +89,7 @@ START_TEST(sizes)
     send_text(fd, "0\r\n\r\n");
     free(read_until(fd, "too_large"));
     close(fd);
-    /* Who asks before sending hears it at once. */
+    /* A client that sends Expect is refused at once. */
     fd = api_connect();
     send_text(fd, "PUT /v1/children/web HTTP/1.1\r\nHost: x\r\nContent-Length: 90000000\r\n"
                   "Expect: 100-continue\r\n\r\n");
@@ -100,14 +101,15 @@ END_TEST
 
 START_TEST(pages_of_other_sites)
 {
-    struct answer *answer =
-        ask("PUT", "/v1/children/web", "Origin: http://elsewhere.example\r\n", SPEC);
-    ck_assert_uint_eq(answer->status, 403);
-    ck_assert_str_eq(text_of(answer->json, "code"), "forbidden");
+    struct response *response =
+        send_request("PUT", "/v1/children/web", "Origin: http://elsewhere.example\r\n", SPEC);
+    ck_assert_uint_eq(response->status, 403);
+    ck_assert_str_eq(text_of(response->json, "code"), "forbidden");
     ck_assert_uint_eq(
-        ask("GET", "/v1/children", "Origin: http://elsewhere.example\r\n", NULL)->status, 403);
-    ck_assert_uint_eq(ask("PUT", "/v1/children/web", "Origin: http://127.0.0.1\r\n", SPEC)->status,
-                      201);
+        send_request("GET", "/v1/children", "Origin: http://elsewhere.example\r\n", NULL)->status,
+        403);
+    ck_assert_uint_eq(
+        send_request("PUT", "/v1/children/web", "Origin: http://127.0.0.1\r\n", SPEC)->status, 201);
 }
 END_TEST
 
@@ -162,17 +164,17 @@ START_TEST(a_write_whose_client_has_gone_is_not_begun)
     static const char text[] =
         "PUT /v1/children/web HTTP/1.1\r\nHost: x\r\nContent-Length: 25\r\n\r\n"
         "{\"command\":[\"/bin/true\"]}";
-    g_autoptr(GString) answer = g_string_new(NULL);
+    g_autoptr(GString) response = g_string_new(NULL);
     char part[4096];
     int fd = api_connect();
 
     ck_assert_int_eq(send(fd, text, sizeof text - 1, MSG_MORE), sizeof text - 1);
     ck_assert_int_eq(shutdown(fd, SHUT_WR), 0); /* with the bytes that waited for more */
     for (ssize_t size = 0; (size = recv(fd, part, sizeof part, 0)) > 0;)
-        g_string_append_len(answer, part, size);
+        g_string_append_len(response, part, size);
     close(fd);
-    ck_assert_msg(g_str_has_prefix(answer->str, "HTTP/1.1 503 "), "%s", answer->str);
-    ck_assert_msg(strstr(answer->str, "nothing was done") != NULL, "%s", answer->str);
+    ck_assert_msg(g_str_has_prefix(response->str, "HTTP/1.1 503 "), "%s", response->str);
+    ck_assert_msg(strstr(response->str, "nothing was done") != NULL, "%s", response->str);
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL);
 }
 END_TEST

@@ -6,21 +6,21 @@
 
 START_TEST(a_child_is_created_changed_and_removed)
 {
-    struct answer *answer = expect(201, "PUT", "/v1/children/web", SPEC);
-    g_autofree char *etag = g_strdup(header(answer, "ETag"));
+    struct response *response = expect(201, "PUT", "/v1/children/web", SPEC);
+    g_autofree char *etag = g_strdup(header(response, "ETag"));
 
-    ck_assert_str_eq(text_of(answer->json, "spec/name"), "web");
-    ck_assert_str_eq(text_of(answer->json, "state"), "pending");
-    ck_assert_str_eq(header(answer, "Cache-Control"), "no-store");
-    ck_assert_ptr_nonnull(header(answer, "X-Brood-Leader"));
-    ck_assert_str_eq(header(answer, "X-Brood-Last-Contact-Ms"), "0");
-    ck_assert_uint_eq(index_of(answer), (uint64_t)number_of(answer->json, "modify_index"));
-    answer = expect(200, "PUT", "/v1/children/web", SPEC);
-    ck_assert_double_eq(number_of(answer->json, "generation"), 1);
-    answer = expect(200, "PUT", "/v1/children/web",
-                    "{\"command\":[\"/bin/sleep\",\"1000\"],\"description\":\"d\"}");
-    ck_assert_double_eq(number_of(answer->json, "generation"), 2);
-    ck_assert_str_ne(header(answer, "ETag"), etag);
+    ck_assert_str_eq(text_of(response->json, "spec/name"), "web");
+    ck_assert_str_eq(text_of(response->json, "state"), "pending");
+    ck_assert_str_eq(header(response, "Cache-Control"), "no-store");
+    ck_assert_ptr_nonnull(header(response, "X-Brood-Leader"));
+    ck_assert_str_eq(header(response, "X-Brood-Last-Contact-Ms"), "0");
+    ck_assert_uint_eq(index_of(response), (uint64_t)number_of(response->json, "modify_index"));
+    response = expect(200, "PUT", "/v1/children/web", SPEC);
+    ck_assert_double_eq(number_of(response->json, "generation"), 1);
+    response = expect(200, "PUT", "/v1/children/web",
+                      "{\"command\":[\"/bin/sleep\",\"1000\"],\"description\":\"d\"}");
+    ck_assert_double_eq(number_of(response->json, "generation"), 2);
+    ck_assert_str_ne(header(response, "ETag"), etag);
     expect(202, "DELETE", "/v1/children/web", NULL);
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL);
     expect_problem("not_found", NULL, "DELETE", "/v1/children/web", NULL);
@@ -38,12 +38,12 @@ static void settle(const char *name)
 static unsigned put_if(const char *condition)
 {
     g_autofree char *headers = g_strdup_printf("%s\r\n", condition);
-    return ask("PUT", "/v1/children/web", headers, SPEC)->status;
+    return send_request("PUT", "/v1/children/web", headers, SPEC)->status;
 }
 
 START_TEST(conditions_hold_or_nothing_happens)
 {
-    struct answer *answer = NULL;
+    struct response *response = NULL;
 
     ck_assert_uint_eq(put_if("If-Match: *"), 412);
     ck_assert_uint_eq(put_if("If-None-Match: *"), 201);
@@ -52,16 +52,16 @@ START_TEST(conditions_hold_or_nothing_happens)
     ck_assert_uint_eq(put_if("If-Match: \"1\""), 412);
     ck_assert_uint_eq(put_if("If-Match: one"), 400);
     ck_assert_uint_eq(put_if("If-None-Match: \"1\""), 400);
-    answer = ask("PUT", "/v1/children/web", "If-Match: \"1\"\r\n", SPEC);
-    ck_assert_str_eq(text_of(answer->json, "child/spec/name"), "web");
+    response = send_request("PUT", "/v1/children/web", "If-Match: \"1\"\r\n", SPEC);
+    ck_assert_str_eq(text_of(response->json, "child/spec/name"), "web");
     settle("web");
     g_autofree char *etag = g_strdup(header(expect(200, "GET", "/v1/children/web", NULL), "ETag"));
     g_autofree char *same = g_strdup_printf("If-Match: %s", etag);
     g_autofree char *known = g_strdup_printf("If-None-Match: %s\r\n", etag);
     ck_assert_uint_eq(put_if(same), 200);
-    answer = ask("GET", "/v1/children/web", known, NULL);
-    ck_assert_uint_eq(answer->status, 304);
-    ck_assert_str_eq(answer->body, "");
+    response = send_request("GET", "/v1/children/web", known, NULL);
+    ck_assert_uint_eq(response->status, 304);
+    ck_assert_str_eq(response->body, "");
 }
 END_TEST
 
@@ -80,13 +80,13 @@ END_TEST
 
 START_TEST(a_supervisor_starts_children_within_its_limit)
 {
-    struct answer *answer = expect(201, "PUT", "/v1/supervisors/shop", "{\"max_children\":1}");
-    ck_assert_double_eq(number_of(answer->json, "max_children"), 1);
+    struct response *response = expect(201, "PUT", "/v1/supervisors/shop", "{\"max_children\":1}");
+    ck_assert_double_eq(number_of(response->json, "max_children"), 1);
     expect(201, "POST", "/v1/supervisors/shop/children",
            "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
-    answer = expect_problem("exists", NULL, "POST", "/v1/supervisors/shop/children",
-                            "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
-    ck_assert_str_eq(text_of(answer->json, "child/spec/supervisor"), "shop");
+    response = expect_problem("exists", NULL, "POST", "/v1/supervisors/shop/children",
+                              "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
+    ck_assert_str_eq(text_of(response->json, "child/spec/supervisor"), "shop");
     expect_problem("limit", NULL, "POST", "/v1/supervisors/shop/children",
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
     expect_problem("invalid", "/supervisor", "POST", "/v1/supervisors/shop/children",
@@ -95,10 +95,10 @@ START_TEST(a_supervisor_starts_children_within_its_limit)
                    "{\"name\":\"b\",\"supervisor\":\"default\",\"command\":[\"/bin/true\"]}");
     expect_problem("not_found", NULL, "POST", "/v1/supervisors/none/children",
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
-    answer = expect(200, "GET", "/v1/supervisors/shop", NULL);
-    ck_assert_double_eq(number_of(answer->json, "counts/specs"), 1);
-    answer = expect(200, "GET", "/v1/supervisors", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "items")), 2);
+    response = expect(200, "GET", "/v1/supervisors/shop", NULL);
+    ck_assert_double_eq(number_of(response->json, "counts/specs"), 1);
+    response = expect(200, "GET", "/v1/supervisors", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 2);
     expect(202, "DELETE", "/v1/supervisors/shop", NULL);
     expect_problem("not_found", NULL, "GET", "/v1/children/a", NULL);
     expect_problem("conflict", NULL, "DELETE", "/v1/supervisors/default", NULL);
@@ -107,34 +107,34 @@ END_TEST
 
 START_TEST(a_supervisor_shows_its_limits_its_plan_and_its_counts)
 {
-    struct answer *answer =
+    struct response *response =
         expect(201, "PUT", "/v1/supervisors/shop",
                "{\"strategy\":\"rest_for_one\",\"max_restarts\":3,\"on_limit\":\"stop_all\"}");
-    ck_assert_str_eq(text_of(answer->json, "strategy"), "rest_for_one");
-    ck_assert_str_eq(text_of(answer->json, "on_limit"), "stop_all");
-    ck_assert_double_eq(number_of(answer->json, "max_restarts"), 3);
-    ck_assert_double_eq(number_of(answer->json, "max_seconds"), 5);
+    ck_assert_str_eq(text_of(response->json, "strategy"), "rest_for_one");
+    ck_assert_str_eq(text_of(response->json, "on_limit"), "stop_all");
+    ck_assert_double_eq(number_of(response->json, "max_restarts"), 3);
+    ck_assert_double_eq(number_of(response->json, "max_seconds"), 5);
     expect(200, "PUT", "/v1/supervisors/shop",
            "{\"strategy\":\"rest_for_one\",\"max_restarts\":3,\"max_seconds\":5,"
            "\"on_limit\":\"stop_all\"}");
     expect_problem("invalid", "/max_seconds", "PUT", "/v1/supervisors/shop", "{\"max_seconds\":5}");
     expect_problem("invalid", "", "PUT", "/v1/supervisors/shop", NULL);
     expect_problem("invalid", "", "PUT", "/v1/supervisors/shop", " ");
-    answer = expect(200, "GET", "/v1/supervisors/shop", NULL); /* its limits are still there */
-    ck_assert_double_eq(number_of(answer->json, "max_restarts"), 3);
+    response = expect(200, "GET", "/v1/supervisors/shop", NULL); /* its limits are still there */
+    ck_assert_double_eq(number_of(response->json, "max_restarts"), 3);
     expect(201, "POST", "/v1/supervisors/shop/children",
            "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
     expect(201, "POST", "/v1/supervisors/shop/children",
            "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
-    answer = expect(200, "GET", "/v1/supervisors/shop", NULL);
-    ck_assert_double_eq(number_of(answer->json, "counts/by_state/pending"), 2);
-    ck_assert_str_eq(text_of(answer->json, "plan/step"), "starting");
-    ck_assert_double_eq(number_of(answer->json, "plan/waiting"), 2);
-    answer = expect(200, "GET", "/v1/children/b", NULL); /* there is no node for the first */
-    ck_assert_ptr_nonnull(strstr(text_of(answer->json, "reason"), "waits for its turn"));
-    answer = expect(200, "GET", "/v1/supervisors/default", NULL);
-    ck_assert(cJSON_IsNull(cJSON_GetObjectItem(answer->json, "plan")));
-    ck_assert(cJSON_IsNull(cJSON_GetObjectItem(answer->json, "max_restarts")));
+    response = expect(200, "GET", "/v1/supervisors/shop", NULL);
+    ck_assert_double_eq(number_of(response->json, "counts/by_state/pending"), 2);
+    ck_assert_str_eq(text_of(response->json, "plan/step"), "starting");
+    ck_assert_double_eq(number_of(response->json, "plan/waiting"), 2);
+    response = expect(200, "GET", "/v1/children/b", NULL); /* there is no node for the first */
+    ck_assert_ptr_nonnull(strstr(text_of(response->json, "reason"), "waits for its turn"));
+    response = expect(200, "GET", "/v1/supervisors/default", NULL);
+    ck_assert(cJSON_IsNull(cJSON_GetObjectItem(response->json, "plan")));
+    ck_assert(cJSON_IsNull(cJSON_GetObjectItem(response->json, "max_restarts")));
 }
 END_TEST
 
@@ -142,16 +142,16 @@ START_TEST(a_placement_is_explained)
 {
     expect(201, "PUT", "/v1/children/web",
            "{\"command\":[\"/bin/true\"],\"placement\":{\"require\":[\"cores >= 8\"]}}");
-    struct answer *answer = expect(200, "GET", "/v1/children/web?explain", NULL);
-    ck_assert_str_eq(text_of(answer->json, "reason"), "there is no node yet");
+    struct response *response = expect(200, "GET", "/v1/children/web?explain", NULL);
+    ck_assert_str_eq(text_of(response->json, "reason"), "there is no node yet");
     expect(200, "PUT", "/v1/agents/n1",
            "{\"id\":\"a\",\"boot_id\":\"b\",\"weight\":2,\"labels\":{\"cores\":\"4\"}}");
-    answer = expect(200, "GET", "/v1/children/web?explain", NULL);
-    const cJSON *fit = cJSON_GetArrayItem(cJSON_GetObjectItem(answer->json, "nodes"), 0);
+    response = expect(200, "GET", "/v1/children/web?explain", NULL);
+    const cJSON *fit = cJSON_GetArrayItem(cJSON_GetObjectItem(response->json, "nodes"), 0);
     ck_assert_str_eq(text_of(fit, "reason"), "constraint not met 'cores >= 8'");
     ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(fit, "fits")));
-    answer = expect(200, "GET", "/v1/nodes/n1", NULL);
-    ck_assert_double_eq(number_of(answer->json, "weight"), 2);
+    response = expect(200, "GET", "/v1/nodes/n1", NULL);
+    ck_assert_double_eq(number_of(response->json, "weight"), 2);
     expect_problem("invalid", "/weight", "PUT", "/v1/agents/n1",
                    "{\"id\":\"a\",\"boot_id\":\"b\",\"weight\":0}");
     expect_problem("not_found", NULL, "GET", "/v1/children/none?explain", NULL);
@@ -161,7 +161,7 @@ END_TEST
 START_TEST(children_join_groups_and_leave_them)
 {
     const char *in_blue = "{\"command\":[\"/bin/sleep\",\"1\"],\"groups\":[\"blue\"]}";
-    struct answer *answer = NULL;
+    struct response *response = NULL;
 
     expect(201, "PUT", "/v1/children/a", in_blue);
     expect(201, "PUT", "/v1/children/b", SPEC);
@@ -173,25 +173,25 @@ START_TEST(children_join_groups_and_leave_them)
     expect_problem("not_found", "/name", "PUT", "/v1/groups/red/members/none", NULL);
     expect_problem("invalid", "/group", "PUT", "/v1/groups/RED/members/a", NULL);
 
-    answer = expect(200, "GET", "/v1/groups/red", NULL);
-    ck_assert_str_eq(text_of(answer->json, "name"), "red");
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "members")), 2);
-    answer = expect(200, "GET", "/v1/groups/red?limit=1", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "members")), 1);
+    response = expect(200, "GET", "/v1/groups/red", NULL);
+    ck_assert_str_eq(text_of(response->json, "name"), "red");
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "members")), 2);
+    response = expect(200, "GET", "/v1/groups/red?limit=1", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "members")), 1);
     g_autofree char *next =
-        g_strconcat("/v1/groups/red?cursor=", text_of(answer->json, "next_cursor"), NULL);
-    answer = expect(200, "GET", next, NULL);
-    ck_assert_str_eq(text_of(cJSON_GetObjectItem(answer->json, "members")->child, "name"), "b");
-    ck_assert_ptr_null(text_of(answer->json, "next_cursor"));
-    answer = expect(200, "GET", "/v1/groups/red?state=running", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "members")), 0);
-    answer = expect(200, "GET", "/v1/groups", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "items")), 2);
-    answer = expect(200, "GET", "/v1/children?group=red&limit=1000", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "items")), 2);
-    answer = expect(200, "GET", "/v1/children/a", NULL);
+        g_strconcat("/v1/groups/red?cursor=", text_of(response->json, "next_cursor"), NULL);
+    response = expect(200, "GET", next, NULL);
+    ck_assert_str_eq(text_of(cJSON_GetObjectItem(response->json, "members")->child, "name"), "b");
+    ck_assert_ptr_null(text_of(response->json, "next_cursor"));
+    response = expect(200, "GET", "/v1/groups/red?state=running", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "members")), 0);
+    response = expect(200, "GET", "/v1/groups", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 2);
+    response = expect(200, "GET", "/v1/children?group=red&limit=1000", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 2);
+    response = expect(200, "GET", "/v1/children/a", NULL);
     ck_assert_str_eq(
-        cJSON_GetArrayItem(cJSON_GetObjectItem(answer->json, "groups"), 1)->valuestring, "red");
+        cJSON_GetArrayItem(cJSON_GetObjectItem(response->json, "groups"), 1)->valuestring, "red");
 
     expect_problem("conflict", NULL, "DELETE", "/v1/groups/blue/members/a", NULL);
     expect(204, "DELETE", "/v1/groups/red/members/a", NULL);
@@ -205,15 +205,15 @@ START_TEST(one_who_waits_for_a_group_hears_of_those_who_leave)
 {
     expect(201, "PUT", "/v1/children/a", SPEC);
     settle("a");
-    struct answer *answer = expect(201, "PUT", "/v1/groups/red/members/a", NULL);
-    g_autofree char *path =
-        g_strdup_printf("/v1/groups/red?wait_ms=20000&index=%" G_GUINT64_FORMAT, index_of(answer));
-    struct asked *asked = ask_later("GET", path, NULL);
+    struct response *response = expect(201, "PUT", "/v1/groups/red/members/a", NULL);
+    g_autofree char *path = g_strdup_printf("/v1/groups/red?wait_ms=20000&index=%" G_GUINT64_FORMAT,
+                                            index_of(response));
+    struct async_request *async = send_async("GET", path, NULL);
     wait_for_waiting(1);
     expect(201, "PUT", "/v1/children/other", SPEC);
-    ck_assert(!asked_is_done(asked));
+    ck_assert(!async_is_done(async));
     expect(204, "DELETE", "/v1/groups/red/members/a", NULL);
-    ck_assert_uint_eq(asked_answer(asked)->status, 404);
+    ck_assert_uint_eq(async_wait(async)->status, 404);
 }
 END_TEST
 
@@ -221,17 +221,18 @@ START_TEST(an_idempotency_key_makes_a_post_happen_once)
 {
     const char *key = "Idempotency-Key: k-1\r\n", *path = "/v1/supervisors/default/children";
     const char *body = "{\"name\":\"a\",\"command\":[\"/bin/true\"]}";
-    ck_assert_uint_eq(ask("POST", path, key, body)->status, 201);
-    ck_assert_uint_eq(ask("POST", path, key, body)->status, 201);
-    ck_assert_uint_eq(ask("POST", path, "", body)->status, 409);
+    ck_assert_uint_eq(send_request("POST", path, key, body)->status, 201);
+    ck_assert_uint_eq(send_request("POST", path, key, body)->status, 201);
+    ck_assert_uint_eq(send_request("POST", path, "", body)->status, 409);
     ck_assert_uint_eq(
-        ask("POST", path, key, "{\"name\":\"b\",\"command\":[\"/bin/true\"]}")->status, 409);
+        send_request("POST", path, key, "{\"name\":\"b\",\"command\":[\"/bin/true\"]}")->status,
+        409);
 }
 END_TEST
 
 START_TEST(a_list_comes_in_pages_and_by_filters)
 {
-    struct answer *answer = NULL;
+    struct response *response = NULL;
     for (int i = 0; i < 5; i++) {
         g_autofree char *path = g_strdup_printf("/v1/children/c-%d", i);
         expect(201, "PUT", path,
@@ -240,26 +241,26 @@ START_TEST(a_list_comes_in_pages_and_by_filters)
     g_autofree char *path = g_strdup("/v1/children?limit=2");
     GString *names = g_string_new(NULL);
     for (int page = 0; page < 3; page++) {
-        answer = expect(200, "GET", path, NULL);
+        response = expect(200, "GET", path, NULL);
         const cJSON *item = NULL;
-        cJSON_ArrayForEach(item, cJSON_GetObjectItem(answer->json, "items"))
+        cJSON_ArrayForEach(item, cJSON_GetObjectItem(response->json, "items"))
         {
             g_string_append(names, text_of(item, "spec/name"));
         }
         g_free(path);
-        path =
-            g_strdup_printf("/v1/children?limit=2&cursor=%s", text_of(answer->json, "next_cursor"));
+        path = g_strdup_printf("/v1/children?limit=2&cursor=%s",
+                               text_of(response->json, "next_cursor"));
     }
     ck_assert_str_eq(names->str, "c-0c-1c-2c-3c-4");
-    ck_assert_ptr_null(text_of(answer->json, "next_cursor"));
+    ck_assert_ptr_null(text_of(response->json, "next_cursor"));
     g_string_free(names, TRUE);
-    answer = expect(200, "GET", "/v1/children?group=odd", NULL);
-    ck_assert_str_eq(text_of(answer->json, "items/0/spec/name"), "c-3");
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "items")), 1);
-    answer = expect(200, "GET", "/v1/children?prefix=c-4&state=pending&supervisor=default", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "items")), 1);
-    answer = expect(200, "GET", "/v1/children?state=running", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(answer->json, "items")), 0);
+    response = expect(200, "GET", "/v1/children?group=odd", NULL);
+    ck_assert_str_eq(text_of(response->json, "items/0/spec/name"), "c-3");
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
+    response = expect(200, "GET", "/v1/children?prefix=c-4&state=pending&supervisor=default", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
+    response = expect(200, "GET", "/v1/children?state=running", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 0);
 }
 END_TEST
 
@@ -269,21 +270,21 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
                        "\"children\":[{\"name\":\"w\",\"command\":[\"/bin/true\"],\"count\":2}]}";
     const char *less = "{\"supervisor\":\"m\",\"strategy\":\"one_for_one\",\"prune\":true,"
                        "\"children\":[{\"name\":\"w\",\"command\":[\"/bin/true\"],\"count\":1}]}";
-    struct answer *answer = expect(200, "POST", "/v1/apply?dry_run", good);
+    struct response *response = expect(200, "POST", "/v1/apply?dry_run", good);
 
-    ck_assert_str_eq(text_of(answer->json, "plan/0/action"), "create");
-    ck_assert_str_eq(text_of(answer->json, "supervisor_action"), "create");
+    ck_assert_str_eq(text_of(response->json, "plan/0/action"), "create");
+    ck_assert_str_eq(text_of(response->json, "supervisor_action"), "create");
     expect_problem("not_found", NULL, "GET", "/v1/children/w-0", NULL);
     expect(200, "POST", "/v1/apply", good);
-    answer = expect(200, "POST", "/v1/apply", good);
-    ck_assert_str_eq(text_of(answer->json, "supervisor_action"), "none");
-    answer = expect(200, "POST", "/v1/apply?dry_run",
-                    "{\"supervisor\":\"m\",\"strategy\":\"one_for_all\",\"children\":[]}");
-    ck_assert_str_eq(text_of(answer->json, "supervisor_action"), "update");
+    response = expect(200, "POST", "/v1/apply", good);
+    ck_assert_str_eq(text_of(response->json, "supervisor_action"), "none");
+    response = expect(200, "POST", "/v1/apply?dry_run",
+                      "{\"supervisor\":\"m\",\"strategy\":\"one_for_all\",\"children\":[]}");
+    ck_assert_str_eq(text_of(response->json, "supervisor_action"), "update");
     expect(200, "GET", "/v1/children/w-1", NULL);
-    answer = expect(200, "POST", "/v1/apply", less);
-    ck_assert_str_eq(text_of(answer->json, "plan/0/action"), "none");
-    ck_assert_str_eq(text_of(answer->json, "plan/1/action"), "delete");
+    response = expect(200, "POST", "/v1/apply", less);
+    ck_assert_str_eq(text_of(response->json, "plan/0/action"), "none");
+    ck_assert_str_eq(text_of(response->json, "plan/1/action"), "delete");
     expect_problem("precondition", NULL, "POST", "/v1/apply?if_index=1", good);
     expect_problem("invalid", NULL, "POST", "/v1/apply",
                    "{\"supervisor\":\"m\",\"strategy\":\"one_for_one\",\"children\":["
@@ -292,34 +293,35 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
 }
 END_TEST
 
-START_TEST(the_server_tells_how_it_is)
+START_TEST(the_server_reports_its_health)
 {
-    struct answer *answer = expect(200, "GET", "/v1/cluster", NULL);
-    ck_assert_double_eq(number_of(answer->json, "leader/id"), 1);
-    ck_assert_str_eq(text_of(answer->json, "servers/0/role"), "voter");
-    ck_assert_str_eq(text_of(answer->json, "libraft"), "0.15.0");
+    struct response *response = expect(200, "GET", "/v1/cluster", NULL);
+    ck_assert_double_eq(number_of(response->json, "leader/id"), 1);
+    ck_assert_str_eq(text_of(response->json, "servers/0/role"), "voter");
+    ck_assert_str_eq(text_of(response->json, "libraft"), "0.15.0");
     ck_assert_str_eq(expect(200, "GET", "/livez", NULL)->body, "ok\n");
     ck_assert_ptr_nonnull(strstr(expect(200, "GET", "/readyz", NULL)->body, "[+] leader: ok"));
     expect(200, "GET", "/v1/cluster/self", NULL);
     expect_problem("conflict", NULL, "POST", "/v1/cluster/transfer", NULL); /* it is alone */
-    answer = expect(200, "GET", "/metrics", NULL);
-    ck_assert_ptr_nonnull(strstr(answer->body, "brood_leader 1\n"));
+    response = expect(200, "GET", "/metrics", NULL);
+    ck_assert_ptr_nonnull(strstr(response->body, "brood_leader 1\n"));
     ck_assert_ptr_nonnull(
-        strstr(answer->body, "brood_raft_guard_interventions_total{hazard=\"H3\"} 0\n"));
-    ck_assert_ptr_nonnull(strstr(answer->body, "route=\"/v1/cluster\",status=\"2xx\"} "));
-    ck_assert_ptr_null(strstr(answer->body, "brood_child_up"));
-    answer = expect(200, "GET", "/openapi.json", NULL);
-    ck_assert_str_eq(text_of(answer->json, "info/title"), "brood");
-    answer = expect(200, "GET", "/", NULL);
-    ck_assert_ptr_nonnull(strstr(header(answer, "Content-Security-Policy"), "default-src 'none'"));
-    ck_assert_str_eq(header(answer, "X-Content-Type-Options"), "nosniff");
+        strstr(response->body, "brood_raft_guard_interventions_total{hazard=\"H3\"} 0\n"));
+    ck_assert_ptr_nonnull(strstr(response->body, "route=\"/v1/cluster\",status=\"2xx\"} "));
+    ck_assert_ptr_null(strstr(response->body, "brood_child_up"));
+    response = expect(200, "GET", "/openapi.json", NULL);
+    ck_assert_str_eq(text_of(response->json, "info/title"), "brood");
+    response = expect(200, "GET", "/", NULL);
+    ck_assert_ptr_nonnull(
+        strstr(header(response, "Content-Security-Policy"), "default-src 'none'"));
+    ck_assert_str_eq(header(response, "X-Content-Type-Options"), "nosniff");
     expect_problem("not_found", NULL, "GET", "/nothing.js", NULL);
-    answer = ask("GET", "/v1/children?pretty", "X-Request-Id: r.1\r\n", NULL);
-    ck_assert_str_eq(header(answer, "X-Request-Id"), "r.1");
-    ck_assert_ptr_nonnull(strstr(answer->body, "\n  \"items\": []"));
-    answer = ask("HEAD", "/v1/cluster", "", NULL);
-    ck_assert_uint_eq(answer->status, 200);
-    ck_assert_str_eq(answer->body, "");
+    response = send_request("GET", "/v1/children?pretty", "X-Request-Id: r.1\r\n", NULL);
+    ck_assert_str_eq(header(response, "X-Request-Id"), "r.1");
+    ck_assert_ptr_nonnull(strstr(response->body, "\n  \"items\": []"));
+    response = send_request("HEAD", "/v1/cluster", "", NULL);
+    ck_assert_uint_eq(response->status, 200);
+    ck_assert_str_eq(response->body, "");
 }
 END_TEST
 
@@ -329,24 +331,24 @@ START_TEST(a_failure_text_cut_within_a_character_is_still_utf8)
     while (why->len < 1000)
         g_string_append(why, "é"); /* two bytes each; an odd number of bytes is kept */
     api_fail(why->str);
-    struct answer *answer = expect(200, "GET", "/v1/cluster?stale", NULL);
-    ck_assert_str_eq(text_of(answer->json, "alarms/0/code"), "server_failed");
-    ck_assert(g_utf8_validate(answer->body, -1, NULL));
-    ck_assert(g_str_has_suffix(text_of(answer->json, "alarms/0/detail"), "é\uFFFD"));
+    struct response *response = expect(200, "GET", "/v1/cluster?stale", NULL);
+    ck_assert_str_eq(text_of(response->json, "alarms/0/code"), "server_failed");
+    ck_assert(g_utf8_validate(response->body, -1, NULL));
+    ck_assert(g_str_has_suffix(text_of(response->json, "alarms/0/detail"), "é\uFFFD"));
 }
 END_TEST
 
-START_TEST(metrics_name_each_child_when_asked_to)
+START_TEST(metrics_name_each_child_on_request)
 {
     expect(201, "PUT", "/v1/children/a", "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
     expect(201, "PUT", "/v1/children/b", "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
     expect(200, "POST", "/v1/children/b/stop", NULL);
-    struct answer *answer = expect(200, "GET", "/metrics?children", NULL);
+    struct response *response = expect(200, "GET", "/metrics?children", NULL);
     ck_assert_ptr_nonnull(
-        strstr(answer->body, "\nbrood_child_up{name=\"a\",supervisor=\"default\"} 0\n"));
-    ck_assert_ptr_null(strstr(answer->body, "brood_child_up{name=\"b\""));
+        strstr(response->body, "\nbrood_child_up{name=\"a\",supervisor=\"default\"} 0\n"));
+    ck_assert_ptr_null(strstr(response->body, "brood_child_up{name=\"b\""));
     ck_assert_ptr_nonnull(strstr(
-        answer->body, "\nbrood_child_restarts_total{name=\"b\",supervisor=\"default\"} 0\n"));
+        response->body, "\nbrood_child_restarts_total{name=\"b\",supervisor=\"default\"} 0\n"));
 }
 END_TEST
 
@@ -366,8 +368,8 @@ TCase *resources_tests(void)
     tcase_add_test(tests, an_idempotency_key_makes_a_post_happen_once);
     tcase_add_test(tests, a_list_comes_in_pages_and_by_filters);
     tcase_add_test(tests, a_manifest_is_applied_whole_or_not_at_all);
-    tcase_add_test(tests, the_server_tells_how_it_is);
+    tcase_add_test(tests, the_server_reports_its_health);
     tcase_add_test(tests, a_failure_text_cut_within_a_character_is_still_utf8);
-    tcase_add_test(tests, metrics_name_each_child_when_asked_to);
+    tcase_add_test(tests, metrics_name_each_child_on_request);
     return tests;
 }

@@ -4,8 +4,8 @@
 #include <glib.h>
 #include <string.h>
 
-static enum route_answer find(enum http_method method, const char *path, const struct route **route,
-                              char allow[64])
+static enum route_match find(enum http_method method, const char *path, const struct route **route,
+                             char allow[64])
 {
     static char buffer[256];
     static const char *arguments[TARGET_ARGUMENTS];

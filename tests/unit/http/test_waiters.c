@@ -46,7 +46,7 @@ static struct event child_event(uint64_t index, const char *name, int previous_s
                           .previous_state = previous_state};
 }
 
-static void tell(const struct event *event)
+static void notify(const struct event *event)
 {
     g_ptr_array_set_size(woken, 0);
     waiters_wake_event(waiters, event, NULL, woken);
@@ -61,12 +61,12 @@ START_TEST(a_name_wakes_those_who_wait_for_it_alone)
     waiters_add(waiters, web);
     waiters_add(waiters, db);
     waiters_add(waiters, web_too);
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 2);
     ck_assert_ptr_eq(woken->pdata[0], web); /* in the order in which they came */
     ck_assert_ptr_eq(woken->pdata[1], web_too);
     ck_assert_uint_eq(waiters_count(waiters), 1);
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 0);
 }
 END_TEST
@@ -76,7 +76,7 @@ START_TEST(an_event_that_is_known_already_wakes_nobody)
     struct waiter *web = waits(WAITER_CHILD, "web", 6);
     struct event event = child_event(6, "web", 0, 1);
     waiters_add(waiters, web);
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 0);
 }
 END_TEST
@@ -139,10 +139,10 @@ START_TEST(assignments_wake_their_node)
 
     waiters_add(waiters, agent);
     waiters_add(waiters, other);
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 0); /* nothing that an agent must hear of */
     event.assignment = true;
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 1);
     ck_assert_ptr_eq(woken->pdata[0], agent);
 }
@@ -156,11 +156,11 @@ START_TEST(counts_wake_supervisors_and_nodes)
         child_event(4, "web", BROOD__CHILD_STATE__RUNNING, BROOD__CHILD_STATE__RUNNING);
     waiters_add(waiters, supervisor);
     waiters_add(waiters, node);
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 0);
     event.state = BROOD__CHILD_STATE__STOPPED;
     event.node = NULL;
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 2);
 }
 END_TEST
@@ -206,7 +206,7 @@ START_TEST(removing_any_of_a_list_keeps_the_others)
     }
     waiters_remove(waiters, all[_i]);
     waiters_remove(waiters, all[_i]); /* twice does nothing */
-    tell(&event);
+    notify(&event);
     ck_assert_uint_eq(woken->len, 4);
 }
 END_TEST
