@@ -240,8 +240,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
 
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 {
-    const Brood__UpdatePolicy *update =
-        manifest->release != NULL ? manifest->release->update : NULL;
+    const Brood__UpdatePolicy *update = manifest->release->update;
     return update != NULL && update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__ROLLBACK;
 }
 

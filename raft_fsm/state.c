@@ -5,6 +5,7 @@
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/format.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
 #include <glib.h>
@@ -65,7 +66,7 @@ struct state *state_new(void)
     state->cluster_id = g_strdup("");
     state->lease_ms = 10000;
     state->kill_budget_ms = 500;
-    state->format = 1;
+    state->format = STATE_FORMAT_OLDEST;
     state->servers = g_ptr_array_new_with_free_func(message_free);
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);

@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/new_file.h"
+#include "raft_fsm/format.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -143,9 +144,7 @@ static bool mark_from_keys(GKeyFile *keys, struct raft_directory_mark *mark)
     g_autofree char *phase = g_key_file_get_string(keys, MARK_GROUP, "phase", NULL);
     g_autofree char *address = g_key_file_get_string(keys, MARK_GROUP, "address", NULL);
     mark->id = g_key_file_get_uint64(keys, MARK_GROUP, "id", NULL);
-    mark->has_term =
-        g_key_file_get_boolean(keys, MARK_GROUP, "has_term", NULL) ||
-        g_key_file_get_boolean(keys, MARK_GROUP, "bootstrapped", NULL); /* its former name */
+    mark->has_term = g_key_file_get_boolean(keys, MARK_GROUP, "has_term", NULL);
     mark->recovering = g_key_file_get_boolean(keys, MARK_GROUP, "recovering", NULL);
     if (phase == NULL || address == NULL || mark->id == 0) return false;
     if (g_strlcpy(mark->address, address, sizeof mark->address) >= sizeof mark->address)
@@ -171,6 +170,13 @@ bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *
             return error_set(error, ERROR_INVALID,
                              "'%s' is damaged: a server's id, address and phase are not all there",
                              path);
+        if (g_key_file_get_integer(keys, MARK_GROUP, "format", NULL) < STATE_FORMAT_OLDEST)
+            return error_set(
+                error, ERROR_INVALID,
+                "'%s' was written by an older build of brood, whose format this one cannot "
+                "read: run `brood export` with that build, and apply the result to a new "
+                "cluster",
+                data_dir);
     } else if (!error_is(problem, ERROR_NOT_FOUND)) {
         g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
         return false;
@@ -192,9 +198,10 @@ bool raft_directory_write_mark(const char *data_dir, const struct raft_directory
 {
     g_autofree char *path = mark_path(data_dir);
     g_autofree char *text = g_strdup_printf(
-        "[" MARK_GROUP "]\nphase=%s\nid=%" G_GUINT64_FORMAT "\naddress=%s\nhas_term=%s\n%s",
-        phase_names[mark->phase], mark->id, mark->address, mark->has_term ? "true" : "false",
-        mark->recovering ? "recovering=true\n" : "");
+        "[" MARK_GROUP "]\nformat=%d\nphase=%s\nid=%" G_GUINT64_FORMAT
+        "\naddress=%s\nhas_term=%s\n%s",
+        STATE_FORMAT_OLDEST, phase_names[mark->phase], mark->id, mark->address,
+        mark->has_term ? "true" : "false", mark->recovering ? "recovering=true\n" : "");
     return new_file_replace(path, text, strlen(text), error);
 }
 

@@ -30,7 +30,7 @@ struct raft_directory_mark {
     bool recovering; /* it was being made the only member, and is not to run before that is done */
 };
 /* A missing mark is the phase fresh, unless libraft's files are there: that is an error, as is a
- * damaged mark. */
+ * damaged mark and one of a format that is too old (raft_fsm/format.h). */
 bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *mark,
                               GError **error);
 /* Durable when it returns. */

@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define PEER_PROTOCOL_VERSION 1
+#define PEER_PROTOCOL_VERSION 2
 #define PEER_CLUSTER_SIZE 32
 #define PEER_NONCE_SIZE 32
 #define PEER_PROOF_SIZE 32

@@ -178,7 +178,8 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
                          "server %" G_GUINT64_FORMAT " runs brood %s, which does not understand "
                          "format %u: upgrade it first",
-                         server->id, server->version != NULL ? server->version : "of before 0.1",
+                         server->id,
+                         server->version != NULL ? server->version : "(version not reported)",
                          command->format);
     }
     return true;

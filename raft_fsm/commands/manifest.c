@@ -11,11 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char *owner_of(const Brood__ApplyManifest *command)
-{
-    return command->release != NULL ? command->release->owner : NULL;
-}
-
 static bool is_stand_in(const struct state *state, const char *name)
 {
     const struct step *step = state_step(state, name);
@@ -35,7 +30,6 @@ struct prune {
 static bool may_prune(const struct prune *prune, const struct child_record *child)
 {
     const Brood__Release *release = prune->command->release;
-    if (release == NULL) return true;
     if (g_strcmp0(child->spec->owner, release->owner) != 0 ||
         child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
         is_stand_in(prune->state, child->name))
@@ -350,7 +344,8 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     for (size_t i = 0; i < command->n_children; i++)
         if (!g_hash_table_add(wanted, command->children[i]->name))
             return fault_set(&result->fault, FAULT_INVALID, "/children", "a name comes twice");
-    if (owner_of(command) != NULL) state_each_owned(state, owner_of(command), visit_prune, &prune);
+    const char *owner = command->release->owner;
+    if (owner != NULL) state_each_owned(state, owner, visit_prune, &prune);
     else if (command->supervisor != NULL)
         state_each_supervised(state, command->supervisor, visit_prune, &prune);
     else find_higher_numbers(state, command, &prune);
@@ -407,7 +402,7 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
                           struct apply_result *result)
 {
     if (!check_apply_manifest(state, command, result)) return;
-    if (command->release != NULL) deployment_of_manifest(state, command, result);
+    deployment_of_manifest(state, command, result);
     put_its_supervisor(state, command);
     if (manifest_is_gradual(command)) deployments_advance(state);
     else change_all(state, command, result);

@@ -17,7 +17,7 @@
 
 bool manifest_is_gradual(const Brood__ApplyManifest *command)
 {
-    return command->release != NULL && (command->release->update != NULL || command->n_rules > 0);
+    return command->release->update != NULL || command->n_rules > 0;
 }
 
 bool check_deployment_room(const struct state *state, const Brood__ApplyManifest *command,

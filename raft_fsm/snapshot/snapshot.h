@@ -36,8 +36,8 @@ struct snapshot_origin {
  * longer give equal bytes. */
 void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin);
 
-/* A new state, or NULL with an error that says at which byte and what was wrong, or that it is of a
- * newer format than this release understands (format.h, ERROR_TOO_NEW). */
+/* A new state, or NULL with an error that says at which byte and what was wrong, or that its format
+ * (format.h) is too old or too new for this release. The latter is ERROR_TOO_NEW. */
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
 
 #endif

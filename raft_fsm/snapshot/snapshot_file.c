@@ -5,9 +5,9 @@
 #include <gnutls/crypto.h>
 #include <string.h>
 
-#define FORMAT 1
+#define FORMAT 2
 #define FIRST_WORDS "brood snapshot "
-#define FIRST_LINE FIRST_WORDS "1\n" /* with FORMAT */
+#define FIRST_LINE FIRST_WORDS "2\n" /* with FORMAT */
 #define LINE_MAX_BYTES 32
 #define LENGTH_BYTES 4 /* before each record */
 #define DIGEST_BYTES 32
@@ -90,6 +90,12 @@ static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GEr
         !g_ascii_string_to_unsigned(line + strlen(FIRST_WORDS), 10, 1, G_MAXUINT32, &format,
                                     NULL)) {
         return refuse(error, "it is no snapshot of brood");
+    }
+    if (format < FORMAT) {
+        return refuse(error,
+                      "it is of format %" G_GUINT64_FORMAT ", which only development builds before "
+                      "0.1 wrote, and this brood cannot read it",
+                      format);
     }
     if (format > FORMAT) {
         return refuse(

@@ -24,7 +24,7 @@ struct snapshot_file_contents {
     const uint8_t *records;                  /* for snapshot_restore; within what was read */
     size_t size;
 };
-/* Errors say what is wrong with the file: it is not a snapshot, it is of a later format, it was
+/* Errors say what is wrong with the file: it is not a snapshot, it is of another format, it was
  * cut, or its content does not fit its checksum. */
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
                         GError **error);

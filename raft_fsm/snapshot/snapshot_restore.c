@@ -28,10 +28,13 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 static const char too_new[] =
     "the snapshot is of a newer release of brood than this one, which does "
     "not understand it: install that";
+static const char too_old[] =
+    "the snapshot was written by an older build of brood, whose format this one cannot read";
 
 static const char *restore_header(struct state *state, const Brood__SnapshotHeader *header)
 {
     if (header->format < 1) return "it has no format";
+    if (header->format < STATE_FORMAT_OLDEST) return too_old;
     if (header->format > STATE_FORMAT) return too_new;
     state->format = header->format;
     state->revision = header->revision;
@@ -181,9 +184,7 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
         strings_set(&child->rare->tried_nodes, message->status->tried_nodes,
                     message->status->n_tried_nodes);
     }
-    child->has_run = message->has_has_run ? message->has_run != 0
-                                          : child->started_at_ms != 0 &&
-                                                child->assigned_generation == child->generation;
+    child->has_run = message->has_run;
 }
 
 static const char *restore_artifacts(struct child_record *child,
@@ -315,6 +316,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;
     if (fault == too_new) error_set(error, ERROR_TOO_NEW, "%s", too_new);
+    else if (fault == too_old) error_set(error, ERROR_INVALID, "%s", too_old);
     else error_set(error, ERROR_INVALID, "the snapshot is damaged at byte %zu: %s", at, fault);
     state_free(state);
     return NULL;

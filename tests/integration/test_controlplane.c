@@ -1,6 +1,7 @@
 /* The control plane as http sees it: many threads call it at once, it is stopped, killed and
  * started again. */
 #include "base/clock.h"
+#include "base/message.h"
 #include "model/limits.h"
 #include "tests/integration/controlplane_rig.h"
 #include "tests/unit/raft_fsm/build.h"
@@ -113,6 +114,7 @@ static Brood__Command *apply_children(const char *prefix, size_t count)
     command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
     Brood__ApplyManifest *manifest = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
     brood__apply_manifest__init(manifest);
+    manifest->release = message_new(&brood__release__descriptor);
     manifest->children = g_new0(Brood__ChildSpec *, count);
     for (size_t i = 0; i < count; i++) {
         char name[32];

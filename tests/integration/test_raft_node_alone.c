@@ -144,6 +144,29 @@ static bool is_initialised(const char *directory)
            mark.phase == RAFT_DIRECTORY_INITIALISED;
 }
 
+/* It is not reported as damage, for which a server would move its files aside. */
+START_TEST(a_directory_of_an_older_format_is_refused)
+{
+    uv_loop_t loop;
+    g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *mark = g_build_filename(directory, "raft.mark", NULL);
+    g_autofree char *text = NULL;
+    g_autoptr(GError) error = NULL;
+    uv_loop_init(&loop);
+    close_alone(&loop, open_alone(&loop, directory, 7, address, NULL, NULL));
+    ck_assert(g_file_get_contents(mark, &text, NULL, NULL));
+    *strstr(text, "format=") = '#'; /* format 1 had no such line */
+    ck_assert(g_file_set_contents(mark, text, -1, NULL));
+
+    ck_assert_ptr_null(open_alone(&loop, directory, 7, address, NULL, &error));
+    ck_assert_ptr_nonnull(strstr(error->message, "an older build"));
+    ck_assert(!error_is(error, ERROR_DAMAGED));
+    ck_assert_int_eq(uv_loop_close(&loop), 0);
+    remove_tree(directory);
+}
+END_TEST
+
 START_TEST(a_directory_belongs_to_one_server)
 {
     uv_loop_t loop;
@@ -428,6 +451,7 @@ int main(void)
     tcase_add_test(alone, what_a_stopped_server_holds_is_told_and_not_changed);
     tcase_add_test(alone, one_batch_at_a_time_and_each_is_ended_once);
     tcase_add_test(alone, a_directory_belongs_to_one_server);
+    tcase_add_test(alone, a_directory_of_an_older_format_is_refused);
     tcase_add_test(alone, an_interrupted_first_start_begins_again);
     tcase_add_test(alone, a_taken_port_is_an_error_that_says_so);
     suite_add_tcase(suite, alone);

@@ -1,4 +1,5 @@
 /* one_for_all and rest_for_one, over nodes: what stops and starts in which order, whoever leads. */
+#include "base/message.h"
 #include "tests/integration/cores_rig.h"
 #include "tests/integration/test_supervision.h"
 #include <signal.h>
@@ -209,6 +210,7 @@ START_TEST(children_of_one_manifest_start_in_its_order)
     command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
     command->apply_manifest = g_new(Brood__ApplyManifest, 1);
     brood__apply_manifest__init(command->apply_manifest);
+    command->apply_manifest->release = message_new(&brood__release__descriptor);
     command->apply_manifest->supervisor = g_strdup("shop");
     command->apply_manifest->n_children = G_N_ELEMENTS(names);
     command->apply_manifest->children = g_new0(Brood__ChildSpec *, G_N_ELEMENTS(names));

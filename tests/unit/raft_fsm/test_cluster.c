@@ -225,7 +225,7 @@ START_TEST(a_format_is_used_once_all_servers_understand_it_and_then_for_good)
     apply_code(state, add(2, TOKEN));
     ck_assert_int_eq(apply_code(state, tell_release(3, "9.0", newer)), FAULT_NOT_FOUND);
     ck_assert_int_eq(apply_code(state, tell_release(1, "9.0", newer)), FAULT_NONE);
-    ck_assert_uint_eq(state_known_format(state), 1);
+    ck_assert_uint_eq(state_known_format(state), STATE_FORMAT_OLDEST);
     ck_assert_int_eq(apply_code(state, use_format(newer)), FAULT_CONFLICT); /* 2 has said nothing */
     ck_assert_int_eq(apply_code(state, tell_release(2, "8.0", STATE_FORMAT)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, use_format(newer)), FAULT_CONFLICT);
@@ -233,7 +233,7 @@ START_TEST(a_format_is_used_once_all_servers_understand_it_and_then_for_good)
     ck_assert_int_eq(apply_code(state, tell_release(1, "8.0", STATE_FORMAT)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, tell_release(1, "9.0", newer)), FAULT_NONE); /* and back */
     ck_assert_uint_eq(state_known_format(state), newer);
-    ck_assert_uint_eq(state_settings(state).format, 1);
+    ck_assert_uint_eq(state_settings(state).format, STATE_FORMAT_OLDEST);
     ck_assert_int_eq(apply_code(state, use_format(newer)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, use_format(STATE_FORMAT)), FAULT_CONFLICT);
     ck_assert_int_eq(apply_code(state, tell_release(2, "8.0", STATE_FORMAT)), FAULT_CONFLICT);

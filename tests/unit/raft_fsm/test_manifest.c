@@ -25,6 +25,7 @@ static Brood__Command *manifest(const char *supervisor, const char *name)
     command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
     Brood__ApplyManifest *apply = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
     brood__apply_manifest__init(apply);
+    apply->release = message_new(&brood__release__descriptor);
     apply->supervisor = g_strdup(supervisor);
     apply->n_children = 1;
     apply->children = g_new0(Brood__ChildSpec *, 1);

@@ -1,3 +1,5 @@
+#include "base/message.h"
+#include "raft_fsm/format.h"
 #include "raft_fsm/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"
 
@@ -68,6 +70,21 @@ START_TEST(a_key_of_the_end_of_time_is_remembered_as_any_other)
 }
 END_TEST
 
+START_TEST(a_snapshot_of_an_older_format_is_refused)
+{
+    g_autoptr(GByteArray) bytes = g_byte_array_new();
+    g_autoptr(GError) error = NULL;
+    Brood__SnapshotHeader header = BROOD__SNAPSHOT_HEADER__INIT;
+    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
+    MESSAGE_SET(&header, format, STATE_FORMAT_OLDEST - 1);
+    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_HEADER;
+    record.header = &header;
+    snapshot_append(bytes, &record);
+    ck_assert_ptr_null(snapshot_restore(bytes->data, bytes->len, &error));
+    ck_assert_ptr_nonnull(strstr(error->message, "an older build"));
+}
+END_TEST
+
 Suite *suite_snapshot(void)
 {
     Suite *suite = suite_create("snapshot");
@@ -76,6 +93,7 @@ Suite *suite_snapshot(void)
     tcase_add_test(tests, a_restored_state_gives_the_same_bytes);
     tcase_add_test(tests, a_damaged_snapshot_is_refused_and_says_where);
     tcase_add_test(tests, a_key_of_the_end_of_time_is_remembered_as_any_other);
+    tcase_add_test(tests, a_snapshot_of_an_older_format_is_refused);
     suite_add_tcase(suite, tests);
     suite_add_tcase(suite, child_map_tests());
     suite_add_tcase(suite, snapshot_file_tests());

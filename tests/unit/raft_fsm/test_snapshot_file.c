@@ -117,11 +117,14 @@ START_TEST(a_file_that_was_cut_or_changed_is_refused_and_says_so)
 }
 END_TEST
 
-START_TEST(another_file_and_a_later_format_are_named)
+START_TEST(another_file_and_other_formats_are_named)
 {
-    static const char later[] = "brood snapshot 2\n and what nobody knows yet, in some bytes more";
+    static const char later[] = "brood snapshot 3\n and what nobody knows yet, in some bytes more";
+    static const char older[] =
+        "brood snapshot 1\n and what is no longer known, in some bytes more";
     static const char other[] = "#!/bin/sh\necho this is a script, and longer than a checksum is\n";
-    expect_refusal((const uint8_t *)later, strlen(later), "it is of format 2");
+    expect_refusal((const uint8_t *)later, strlen(later), "it is of format 3");
+    expect_refusal((const uint8_t *)older, strlen(older), "it is of format 1");
     expect_refusal((const uint8_t *)other, strlen(other), "it is no snapshot of brood");
 }
 END_TEST
@@ -134,6 +137,6 @@ TCase *snapshot_file_tests(void)
     tcase_add_test(tests, it_is_the_same_in_pieces_of_any_size);
     tcase_add_test(tests, the_state_may_go_on_while_it_is_written);
     tcase_add_test(tests, a_file_that_was_cut_or_changed_is_refused_and_says_so);
-    tcase_add_test(tests, another_file_and_a_later_format_are_named);
+    tcase_add_test(tests, another_file_and_other_formats_are_named);
     return tests;
 }

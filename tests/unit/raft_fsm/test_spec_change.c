@@ -1,5 +1,6 @@
 /* What another spec does to a child: the plan says it beforehand, whatever the child is doing. And
  * what is remembered of a child's failures goes with the life that they were about. */
+#include "base/message.h"
 #include "raft_fsm/penalties.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
@@ -150,6 +151,7 @@ static Brood__Command *manifest_of(Brood__Command **puts, size_t count)
     command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
     Brood__ApplyManifest *apply = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
     brood__apply_manifest__init(apply);
+    apply->release = message_new(&brood__release__descriptor);
     apply->n_children = count;
     apply->children = g_new0(Brood__ChildSpec *, count);
     for (size_t i = 0; i < count; i++) {
