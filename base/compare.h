@@ -1,7 +1,8 @@
-/* compare.h — strcmp in the forms that trees and sorts ask for. Pure. */
+/* compare.h — strcmp in the forms that trees, sorts and searches need. Pure. */
 #ifndef BROOD_BASE_COMPARE_H
 #define BROOD_BASE_COMPARE_H
 
+#include <stdbool.h>
 #include <string.h>
 
 /* For a GTree whose keys are strings. */
@@ -15,6 +16,14 @@ static inline int compare_keys(const void *a, const void *b, void *unused)
 static inline int compare_strings(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* Whether `text` is one of the `count` strings. */
+static inline bool strings_contain(char *const *strings, size_t count, const char *text)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(strings[i], text) == 0) return true;
+    return false;
 }
 
 #endif

@@ -129,10 +129,10 @@ static Brood__ReloadStatus reload_of(const struct child_record *child)
 {
     Brood__ReloadStatus reload = BROOD__RELOAD_STATUS__INIT;
     bool pending = child->rare->reloaded_index < child->rare->reload_index;
-    bool failed = !pending && child->rare->reload_trouble != NULL;
+    bool failed = !pending && child->rare->reload_error != NULL;
     MESSAGE_SET(&reload, index, child->rare->reload_index);
     reload.state = (char *)(pending ? "pending" : failed ? "failed" : "done");
-    if (failed) reload.reason = child->rare->reload_trouble;
+    if (failed) reload.reason = child->rare->reload_error;
     return reload;
 }
 
@@ -174,25 +174,23 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.create_index = child->create_index;
     message.modify_index = child->modify_index;
     message.limits_in_force = child->rare->limits_in_force;
-    message.n_limits_in_force =
-        child->rare->limits_in_force != NULL ? g_strv_length(child->rare->limits_in_force) : 0;
+    message.n_limits_in_force = child->rare->n_limits_in_force;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
-    if (child->rare->prefetch != NULL)
+    if (child->prefetch != NULL)
         MESSAGE_SET(&message, running_generation, child->assigned_generation);
-    if (child->rare->prefetch != NULL && child->rare->prefetch->trouble != NULL)
+    if (child->prefetch != NULL && child->prefetch->error != NULL)
         MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;
     message.unkillable = child->unkillable;
     message.tried_nodes = child->rare->tried_nodes;
-    message.n_tried_nodes =
-        child->rare->tried_nodes != NULL ? g_strv_length(child->rare->tried_nodes) : 0;
+    message.n_tried_nodes = child->rare->n_tried_nodes;
     message.n_groups = groups->len;
     message.groups = (char **)groups->pdata;
-    message.handoff = (char *)(child->rare->handoff_index != 0      ? "asked"
-                               : child->rare->handoff_state != NULL ? "exported"
-                                                                    : NULL);
-    message.handoff_reason = child->rare->handoff_trouble;
+    message.handoff = (char *)(child->rare->handoff_index != 0 ? "asked"
+                               : child->handoff_state != NULL  ? "exported"
+                                                               : NULL);
+    message.handoff_reason = child->rare->handoff_error;
     if (child->rare->reload_index != 0) message.reload = &reload;
     char *text = json_encode_text(&message.base, size);
     arena_end(&arena);

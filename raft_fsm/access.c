@@ -14,16 +14,26 @@
 
 /* ------------------------------------------------------------------ what is there */
 
-static struct subject subject_of(const char *name, const struct spec *spec, char **joined)
+/* It is also in the groups that `member` has joined, unless that is NULL. */
+static struct subject subject_of(const char *name, const struct spec *spec,
+                                 const struct child_record *member)
 {
-    return (struct subject){name, spec->supervisor, spec->groups, spec->group_count, joined};
+    struct subject subject = {.name = name,
+                              .supervisor = spec->supervisor,
+                              .groups = spec->groups,
+                              .group_count = spec->group_count};
+    if (member != NULL) {
+        subject.joined = member->rare->joined;
+        subject.joined_count = member->rare->n_joined;
+    }
+    return subject;
 }
 
 bool access_child(const Brood__Token *token, Brood__Rule__Right right,
                   const struct child_record *child, struct fault *fault)
 {
     if (token == NULL) return true;
-    struct subject subject = subject_of(child->name, child->spec, child->rare->joined);
+    struct subject subject = subject_of(child->name, child->spec, child);
     return token_allows(token, right, &subject) ||
            token_lacks(token, right, "the child", child->name, fault);
 }
@@ -95,7 +105,7 @@ static bool access_step(const struct state *state, const Brood__Token *token,
         return access_head(token, right, step->deployment->head, fault);
     const struct child_record *child = state_child(state, step->name);
     bool same = child != NULL && child->create_index <= step->deployment->head->modify_index;
-    struct subject subject = subject_of(step->name, spec, same ? child->rare->joined : NULL);
+    struct subject subject = subject_of(step->name, spec, same ? child : NULL);
     return token_allows(token, right, &subject) ||
            token_lacks(token, right, "the deployment", step->deployment->head->id, fault);
 }
@@ -196,9 +206,9 @@ static bool may_change_supervisor(struct trial *trial, const char *name)
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
  * directory back to the present user. */
 static bool may_replace(struct trial *trial, const char *name, const struct spec *present,
-                        char **joined)
+                        const struct child_record *member)
 {
-    struct subject subject = subject_of(name, present, joined);
+    struct subject subject = subject_of(name, present, member);
     message_autofree Brood__ChildSpec *spec = spec_unpack(present);
     const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
@@ -213,13 +223,17 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
 {
     if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault)) return false;
     const struct child_record *old = state_child(trial->state, spec->name);
-    struct subject subject = {spec->name, spec->supervisor, spec->groups, spec->n_groups,
-                              old != NULL ? old->rare->joined : NULL};
+    struct subject subject = {spec->name,
+                              spec->supervisor,
+                              spec->groups,
+                              spec->n_groups,
+                              old != NULL ? old->rare->joined : NULL,
+                              old != NULL ? old->rare->n_joined : 0};
     /* It would end the rollout, and inherit the secrets that this was to give the child. */
     const struct step *pending = state_step(trial->state, spec->name);
     if (pending != NULL && pending->target != NULL &&
         (!access_step(trial->state, trial->token, DEPLOY, pending, trial->fault) ||
-         !may_replace(trial, spec->name, pending->target, old != NULL ? old->rare->joined : NULL)))
+         !may_replace(trial, spec->name, pending->target, old)))
         return false;
     /* A child that crashes can have its siblings restarted or stopped. */
     bool enters = old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0;
@@ -235,7 +249,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
         if (!member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
     }
     return may_run(trial, spec, &subject) &&
-           (old == NULL || may_replace(trial, old->name, old->spec, old->rare->joined));
+           (old == NULL || may_replace(trial, old->name, old->spec, old));
 }
 
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)

@@ -51,8 +51,8 @@ static void each_group_of(struct groups *groups, const struct child_record *chil
 {
     for (size_t i = 0; i < child->spec->group_count; i++)
         change(groups, child->spec->groups[i], child);
-    for (char **at = child->rare->joined; at != NULL && *at != NULL; at++)
-        change(groups, *at, child);
+    for (size_t i = 0; i < child->rare->n_joined; i++)
+        change(groups, child->rare->joined[i], child);
 }
 
 void groups_add(struct groups *groups, const struct child_record *child)

@@ -12,18 +12,18 @@ const char *child_check_invariants(const struct child_record *child)
         return "a child that is being removed is wanted to run";
     if (child->rare->given_up != NULL && child->node == NULL)
         return "a child that was given up has no node, and has not failed";
-    if (child->rare->turn > TURN_STARTS || (child->rare->turn != TURN_NONE && !child->ordered))
+    if ((unsigned)child->rare->turn > TURN(STARTS) ||
+        (child->rare->turn != TURN(NONE) && !child->ordered))
         return "a child has a turn, though its supervisor knows no order";
-    if (child->rare->tried_nodes != NULL &&
-        g_strv_length(child->rare->tried_nodes) > LIMIT_TRIED_NODES)
+    if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
-    if ((child->rare->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
+    if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
         return "a handed-over state has no index";
     if (child->rare->handoff_index != 0 && (child->node == NULL || child->want_down ||
                                             child->rare->handoff_index > child->wanted_index)) {
         return "a child is asked for its state that is not there, or is stopping";
     }
-    if (child->rare->prefetch != NULL && (child->node == NULL || child->want_down))
+    if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child waits for artifacts that is not there, or is stopping";
     if (child->node == NULL) {
         if (child->want_down) return "a child is stopping nowhere";
@@ -79,16 +79,17 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a supervisor's children are not the state's";
     } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
         audit->broken = "a child does not know its supervisor's strategy";
-    } else if (child->rare->turn != TURN_NONE && supervisor->record->step == SIBLINGS_IDLE) {
+    } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
         audit->broken = "a child has a turn but no siblings restart";
-    } else if (child->rare->turn == TURN_WAITS && child->node != NULL &&
+    } else if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
                supervisor->record->step == SIBLINGS_STARTING) {
         audit->broken = "a child runs that its siblings think has stopped";
-    } else if (child->rare->turn != TURN_NONE && child->node == NULL &&
+    } else if (child->rare->turn != TURN(NONE) && child->node == NULL &&
                (child->rare->ended_at_ms != 0 ||
                 child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
         audit->broken = "a child that is not to run has a turn";
-    } else if (child->rare->window != NULL && child->rare->window->count > LIMIT_WINDOW_RESTARTS) {
+    } else if (child->rare->window != NULL &&
+               child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS) {
         audit->broken = "too many restarts of a child are remembered";
     } else if (child->modify_index > state->revision || child->epoch > state->revision ||
                child->wanted_index > state->revision || child->create_index > child->modify_index) {
@@ -103,7 +104,7 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->assigned += 1;
     }
     audit->supervised += 1;
-    audit->overlapping += child->rare->overlap_count > 0;
+    audit->overlapping += child->rare->n_overlaps > 0;
     audit->apart += child->spec->apart;
     if (audit->broken == NULL) audit_groups(audit, child);
     return audit->broken == NULL;
@@ -130,7 +131,7 @@ struct tally {
 static bool tally_child(const struct child_record *child, void *data)
 {
     struct tally *tally = data;
-    if (child->rare->turn != TURN_NONE) tally->waiting += 1;
+    if (child->rare->turn != TURN(NONE)) tally->waiting += 1;
     if (child->node != NULL) tally->assigned += 1;
     return true;
 }

@@ -15,13 +15,16 @@ void string_set(char **string, const char *value)
     *string = copy;
 }
 
-void strings_set(char ***strings, char *const *values, size_t count)
+void strings_set(char ***strings, size_t *string_count, char *const *values, size_t count)
 {
-    char **copies = count > 0 ? g_new0(char *, count + 1) : NULL;
+    char **copies = g_new(char *, count);
     for (size_t i = 0; i < count; i++)
         copies[i] = g_strdup(values[i]);
-    g_strfreev(*strings);
+    for (size_t i = 0; i < *string_count; i++)
+        g_free((*strings)[i]);
+    g_free(*strings);
     *strings = copies;
+    *string_count = count;
 }
 
 /* Copies the bytes from `first` up to `end`, and returns `copy`. That leaves out the reference
@@ -148,60 +151,57 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
     return message;
 }
 
-/* --------------------------------------------------------------- children */
+/* ------------------------------------------------------- handed-over state */
 
-static const struct child_rare rare_defaults = {.stop_within_ms = -1, .handoff_stop_ms = -1};
+struct handoff_state {
+    gatomicrefcount references;
+    char text[];
+};
 
-/* Gives the child a copy of `old`. */
-static void child_copy_rare(struct child_record *child, const struct child_rare *old)
+static void handoff_state_ref(struct handoff_state *handoff)
 {
-    struct child_rare *rare = child->rare = g_memdup2(old, sizeof *old);
-    if (old == &rare_defaults) return;
-    rare->signal = g_strdup(rare->signal);
-    rare->status_text = g_strdup(rare->status_text);
-    rare->reload_trouble = g_strdup(rare->reload_trouble);
-    rare->given_up = g_strdup(rare->given_up);
-    rare->handoff_trouble = g_strdup(rare->handoff_trouble);
-    rare->misplaced = g_strdup(rare->misplaced);
-    rare->move_to = g_strdup(rare->move_to);
-    rare->avoid_node = g_strdup(rare->avoid_node);
-    rare->limits_in_force = g_strdupv(rare->limits_in_force);
-    rare->joined = g_strdupv(rare->joined);
-    rare->kept_folders = g_strdupv(rare->kept_folders);
-    rare->tried_nodes = g_strdupv(rare->tried_nodes);
-    restart_window_ref(rare->window);
-    handoff_state_ref(rare->handoff_state);
-    rare->prefetch = NULL;
-    child_set_prefetch(child, old->prefetch);
-    rare->overlaps = NULL;
-    rare->overlap_count = 0;
-    for (size_t i = 0; i < old->overlap_count; i++)
-        child_add_overlap(child, old->overlaps[i].node, old->overlaps[i].epoch);
+    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
 }
 
-static void child_free_rare(struct child_record *child)
+static void handoff_state_unref(struct handoff_state *handoff)
 {
-    struct child_rare *rare = child->rare;
-    if (rare == &rare_defaults) return;
-    g_free(rare->signal);
-    g_free(rare->status_text);
-    g_free(rare->reload_trouble);
-    g_free(rare->given_up);
-    g_free(rare->handoff_trouble);
-    g_free(rare->misplaced);
-    g_free(rare->move_to);
-    g_free(rare->avoid_node);
-    g_strfreev(rare->limits_in_force);
-    g_strfreev(rare->joined);
-    g_strfreev(rare->kept_folders);
-    g_strfreev(rare->tried_nodes);
-    restart_window_unref(rare->window);
-    handoff_state_unref(rare->handoff_state);
-    child_set_prefetch(child, NULL);
-    for (size_t i = 0; i < rare->overlap_count; i++)
-        g_free(rare->overlaps[i].node);
-    g_free(rare->overlaps);
-    g_free(rare);
+    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
+}
+
+const char *handoff_state_text(const struct handoff_state *handoff)
+{
+    return handoff->text;
+}
+
+void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
+{
+    struct handoff_state *next = NULL;
+    if (text != NULL) {
+        size_t size = strlen(text) + 1;
+        next = g_malloc(sizeof *next + size);
+        g_atomic_ref_count_init(&next->references);
+        memcpy(next->text, text, size);
+    }
+    handoff_state_unref(child->handoff_state);
+    child->handoff_state = next;
+    child->rare->handoff_state_index = text != NULL ? index : 0;
+    child->rare->handoff_conflict = false;
+}
+
+/* --------------------------------------------------------------- children */
+
+static const Brood__ChildRare rare_defaults = BROOD__CHILD_RARE__INIT;
+
+/* The usual case, the defaults, costs one allocation. */
+static Brood__ChildRare *rare_copy(const Brood__ChildRare *rare)
+{
+    return rare == &rare_defaults ? g_memdup2(rare, sizeof *rare) : message_copy(&rare->base);
+}
+
+void child_set_rare(struct child_record *child, Brood__ChildRare *rare)
+{
+    if (child->rare != &rare_defaults) message_free(child->rare);
+    child->rare = rare;
 }
 
 static struct child_record *child_alloc(const char *name)
@@ -218,7 +218,7 @@ struct child_record *child_record_new(const char *name, struct spec *spec)
     struct child_record *child = child_alloc(name);
     child->spec = spec;
     child->reason = child->reported_reason = "";
-    child_copy_rare(child, &rare_defaults);
+    child->rare = rare_copy(&rare_defaults);
     return child;
 }
 
@@ -231,7 +231,7 @@ void child_compact(struct child_record *child, struct string_cache *strings)
     string_cache_share(strings, &child->exit_signal);
     if (memcmp(child->rare, &rare_defaults, sizeof rare_defaults) != 0) return;
     g_free(child->rare);
-    child->rare = (struct child_rare *)&rare_defaults;
+    child->rare = (Brood__ChildRare *)&rare_defaults;
 }
 
 struct child_record *child_copy(const struct child_record *child)
@@ -246,7 +246,10 @@ struct child_record *child_copy(const struct child_record *child)
     shared_string_ref(copy->previous_node);
     shared_string_ref(copy->reported_reason);
     shared_string_ref(copy->exit_signal);
-    child_copy_rare(copy, child->rare);
+    copy->rare = rare_copy(child->rare);
+    handoff_state_ref(copy->handoff_state);
+    copy->prefetch = NULL;
+    child_set_prefetch(copy, child->prefetch);
     copy->ports = NULL;
     if (child->port_count > 0) {
         copy->ports = g_memdup2(child->ports, child->port_count * sizeof *child->ports);
@@ -283,7 +286,9 @@ void child_unref(struct child_record *child)
     shared_string_unref(child->previous_node);
     shared_string_unref(child->reported_reason);
     shared_string_unref(child->exit_signal);
-    child_free_rare(child);
+    child_set_rare(child, NULL);
+    child_set_prefetch(child, NULL);
+    handoff_state_unref(child->handoff_state);
     g_free(child->rendered_child);
     g_free(child->rendered_name);
     g_free(child);
@@ -291,15 +296,12 @@ void child_unref(struct child_record *child)
 
 static bool has_joined(const struct child_record *child, const char *group)
 {
-    return child->rare->joined != NULL &&
-           g_strv_contains((const char *const *)child->rare->joined, group);
+    return strings_contain(child->rare->joined, child->rare->n_joined, group);
 }
 
 bool spec_in_group(const struct spec *spec, const char *group)
 {
-    for (size_t i = 0; i < spec->group_count; i++)
-        if (strcmp(spec->groups[i], group) == 0) return true;
-    return false;
+    return strings_contain(spec->groups, spec->group_count, group);
 }
 
 bool child_in_group(const struct child_record *child, const char *group)
@@ -312,8 +314,8 @@ GPtrArray *child_groups(const struct child_record *child)
     GPtrArray *groups = g_ptr_array_new();
     for (size_t i = 0; i < child->spec->group_count; i++)
         g_ptr_array_add(groups, child->spec->groups[i]);
-    for (char **at = child->rare->joined; at != NULL && *at != NULL; at++)
-        g_ptr_array_add(groups, *at);
+    for (size_t i = 0; i < child->rare->n_joined; i++)
+        g_ptr_array_add(groups, child->rare->joined[i]);
     g_ptr_array_sort(groups, compare_strings);
     for (guint i = 1; i < groups->len;)
         if (strcmp(groups->pdata[i - 1], groups->pdata[i]) == 0)
@@ -324,23 +326,22 @@ GPtrArray *child_groups(const struct child_record *child)
 
 void child_join(struct child_record *child, const char *group)
 {
-    guint count = child->rare->joined != NULL ? g_strv_length(child->rare->joined) : 0;
+    Brood__ChildRare *rare = child->rare;
     if (has_joined(child, group)) return;
-    child->rare->joined = g_renew(char *, child->rare->joined, count + 2);
-    child->rare->joined[count] = g_strdup(group);
-    child->rare->joined[count + 1] = NULL;
-    qsort(child->rare->joined, count + 1, sizeof *child->rare->joined, compare_strings);
+    rare->joined = g_renew(char *, rare->joined, rare->n_joined + 1);
+    rare->joined[rare->n_joined++] = g_strdup(group);
+    qsort(rare->joined, rare->n_joined, sizeof *rare->joined, compare_strings);
 }
 
 void child_leave(struct child_record *child, const char *group)
 {
-    char **kept = child->rare->joined;
-    if (!has_joined(child, group)) return;
-    for (char **at = child->rare->joined; *at != NULL; at++)
-        if (strcmp(*at, group) == 0) g_free(*at);
-        else *kept++ = *at;
-    *kept = NULL;
-    if (child->rare->joined[0] == NULL) g_clear_pointer(&child->rare->joined, g_strfreev);
+    Brood__ChildRare *rare = child->rare;
+    size_t kept = 0;
+    for (size_t i = 0; i < rare->n_joined; i++)
+        if (strcmp(rare->joined[i], group) == 0) g_free(rare->joined[i]);
+        else rare->joined[kept++] = rare->joined[i];
+    rare->n_joined = kept;
+    if (kept == 0) STRINGS_CLEAR(rare, joined);
 }
 
 uint64_t child_fencing_token(const struct child_record *child)
@@ -385,53 +386,52 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
     child->ready = status->ready;
     string_set(&child->rare->status_text, status->status_text);
     child->rare->reloaded_index = status->reloaded_index;
-    string_set(&child->rare->reload_trouble, status->reload_trouble);
+    string_set(&child->rare->reload_error, status->reload_trouble);
     child->unkillable = status->unkillable;
     child->failure = status->failure;
-    strings_set(&child->rare->limits_in_force, status->limits_in_force, status->n_limits_in_force);
-    if (status->state == BROOD__CHILD_STATE__RUNNING)
-        g_clear_pointer(&child->rare->tried_nodes, g_strfreev);
+    STRINGS_SET(child->rare, limits_in_force, status->limits_in_force, status->n_limits_in_force);
+    if (status->state == BROOD__CHILD_STATE__RUNNING) STRINGS_CLEAR(child->rare, tried_nodes);
 }
 
 void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch)
 {
-    if (child->rare->prefetch != NULL) {
-        spec_unref(child->rare->prefetch->outgoing);
-        g_free(child->rare->prefetch->trouble);
-        g_clear_pointer(&child->rare->prefetch, g_free);
+    if (child->prefetch != NULL) {
+        spec_unref(child->prefetch->outgoing);
+        g_free(child->prefetch->error);
+        g_clear_pointer(&child->prefetch, g_free);
     }
     if (prefetch == NULL) return;
-    child->rare->prefetch = g_new(struct prefetch, 1);
-    *child->rare->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
-                                               g_strdup(prefetch->trouble), prefetch->done};
+    child->prefetch = g_new(struct prefetch, 1);
+    *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
+                                         g_strdup(prefetch->error), prefetch->done};
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)
 {
-    return child->rare->prefetch != NULL ? child->rare->prefetch->outgoing : child->spec;
+    return child->prefetch != NULL ? child->prefetch->outgoing : child->spec;
 }
 
 bool child_has_tried(const struct child_record *child, const char *node)
 {
-    return child->rare->tried_nodes != NULL &&
-           g_strv_contains((const char *const *)child->rare->tried_nodes, node);
+    return strings_contain(child->rare->tried_nodes, child->rare->n_tried_nodes, node);
 }
 
 #define OVERLAPS_MAX 16 /* per child; beyond that the oldest is dropped */
 
-static void remove_overlap(struct child_record *child, size_t at)
+static void remove_overlap(Brood__ChildRare *rare, size_t at)
 {
-    g_free(child->rare->overlaps[at].node);
-    child->rare->overlap_count -= 1;
-    memmove(child->rare->overlaps + at, child->rare->overlaps + at + 1,
-            (child->rare->overlap_count - at) * sizeof *child->rare->overlaps);
+    message_free(rare->overlaps[at]);
+    rare->n_overlaps -= 1;
+    memmove(rare->overlaps + at, rare->overlaps + at + 1,
+            (rare->n_overlaps - at) * sizeof *rare->overlaps);
+    if (rare->n_overlaps == 0) g_clear_pointer(&rare->overlaps, g_free);
 }
 
 void child_end_overlap(struct child_record *child, const char *node)
 {
-    for (size_t i = 0; i < child->rare->overlap_count; i++) {
-        if (strcmp(child->rare->overlaps[i].node, node) == 0) {
-            remove_overlap(child, i);
+    for (size_t i = 0; i < child->rare->n_overlaps; i++) {
+        if (strcmp(child->rare->overlaps[i]->node, node) == 0) {
+            remove_overlap(child->rare, i);
             return;
         }
     }
@@ -440,17 +440,20 @@ void child_end_overlap(struct child_record *child, const char *node)
 void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch)
 {
     child_end_overlap(child, node);
-    if (child->rare->overlap_count == OVERLAPS_MAX) remove_overlap(child, 0);
-    child->rare->overlaps =
-        g_renew(struct overlap, child->rare->overlaps, child->rare->overlap_count + 1);
-    child->rare->overlaps[child->rare->overlap_count].node = g_strdup(node);
-    child->rare->overlaps[child->rare->overlap_count++].epoch = epoch;
+    Brood__ChildRare *rare = child->rare;
+    if (rare->n_overlaps >= OVERLAPS_MAX) remove_overlap(rare, 0);
+    Brood__Overlap *overlap = message_new(&brood__overlap__descriptor);
+    overlap->node = g_strdup(node);
+    overlap->epoch = epoch;
+    rare->overlaps = g_renew(Brood__Overlap *, rare->overlaps, rare->n_overlaps + 1);
+    rare->overlaps[rare->n_overlaps++] = overlap;
 }
 
 uint64_t child_overlap_on(const struct child_record *child, const char *node)
 {
-    for (size_t i = 0; i < child->rare->overlap_count; i++)
-        if (strcmp(child->rare->overlaps[i].node, node) == 0) return child->rare->overlaps[i].epoch;
+    for (size_t i = 0; i < child->rare->n_overlaps; i++)
+        if (strcmp(child->rare->overlaps[i]->node, node) == 0)
+            return child->rare->overlaps[i]->epoch;
     return 0;
 }
 
@@ -477,7 +480,7 @@ struct supervisor_record *supervisor_copy(const struct supervisor_record *superv
     copy->spec = message_copy(&supervisor->spec->base);
     copy->reason = g_strdup(supervisor->reason);
     copy->restart_reason = g_strdup(supervisor->restart_reason);
-    copy->window = restart_window_ref(supervisor->window);
+    if (supervisor->window != NULL) copy->window = message_copy(&supervisor->window->base);
     return copy;
 }
 
@@ -500,7 +503,7 @@ void supervisor_unref(struct supervisor_record *supervisor)
     message_free(supervisor->spec);
     g_free(supervisor->reason);
     g_free(supervisor->restart_reason);
-    restart_window_unref(supervisor->window);
+    message_free(supervisor->window);
     g_free(supervisor);
 }
 
@@ -627,91 +630,4 @@ void name_unref(struct name_record *record)
     message_free(record->spec);
     g_free(record->name);
     g_free(record);
-}
-
-/* --------------------------------------------------------- restart windows */
-
-struct restart_window *restart_window_ref(const struct restart_window *window)
-{
-    struct restart_window *mutable = (struct restart_window *)window;
-    if (mutable != NULL) g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
-void restart_window_unref(struct restart_window *window)
-{
-    if (window != NULL && g_atomic_int_dec_and_test(&window->references)) g_free(window);
-}
-
-static struct restart_window *window_alloc(size_t count)
-{
-    struct restart_window *window = g_malloc0(sizeof *window + count * sizeof window->at_ms[0]);
-    g_atomic_ref_count_init(&window->references);
-    window->count = count;
-    return window;
-}
-
-struct restart_window *restart_window_new(const uint64_t *at_ms, size_t count)
-{
-    if (count == 0) return NULL;
-    struct restart_window *window = window_alloc(count);
-    memcpy(window->at_ms, at_ms, count * sizeof *at_ms);
-    return window;
-}
-
-static bool still_counts(uint64_t at_ms, uint64_t now_ms, uint64_t width_ms)
-{
-    return (at_ms > now_ms ? at_ms - now_ms : now_ms - at_ms) < width_ms;
-}
-
-struct restart_window *restart_window_add(const struct restart_window *window, uint32_t added,
-                                          uint64_t now_ms, uint64_t width_ms, size_t keep)
-{
-    size_t before = window != NULL ? window->count : 0, kept = 0;
-    size_t fresh = MIN(added, keep);
-    g_autofree uint64_t *at_ms = g_new(uint64_t, before + fresh + 1);
-    for (size_t i = 0; i < before; i++)
-        if (still_counts(window->at_ms[i], now_ms, width_ms)) at_ms[kept++] = window->at_ms[i];
-    for (size_t i = 0; i < fresh; i++)
-        at_ms[kept++] = now_ms;
-    size_t dropped = kept > keep ? kept - keep : 0;
-    return restart_window_new(at_ms + dropped, kept - dropped);
-}
-
-/* ------------------------------------------------------- handed-over state */
-
-struct handoff_state {
-    gatomicrefcount references;
-    char text[];
-};
-
-struct handoff_state *handoff_state_ref(struct handoff_state *handoff)
-{
-    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
-    return handoff;
-}
-
-void handoff_state_unref(struct handoff_state *handoff)
-{
-    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
-}
-
-const char *handoff_state_text(const struct handoff_state *handoff)
-{
-    return handoff->text;
-}
-
-void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
-{
-    struct handoff_state *next = NULL;
-    if (text != NULL) {
-        size_t size = strlen(text) + 1;
-        next = g_malloc(sizeof *next + size);
-        g_atomic_ref_count_init(&next->references);
-        memcpy(next->text, text, size);
-    }
-    handoff_state_unref(child->rare->handoff_state);
-    child->rare->handoff_state = next;
-    child->rare->handoff_state_index = text != NULL ? index : 0;
-    child->rare->handoff_conflict = false;
 }

@@ -17,6 +17,8 @@ struct child_record *child_copy(const struct child_record *child); /* without th
 /* Ends the editing: the record gives up what it can share with others. Pointers to its shared
  * strings and to its `rare` from before are void. */
 void child_compact(struct child_record *child, struct string_cache *strings);
+/* Replaces `rare`, and takes ownership of the message. */
+void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 /* Copies what an agent reported: state, pid, ports, last exit and so on. */
 void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
@@ -26,8 +28,6 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
 /* A child has at most one overlap per node; a new one replaces it. */
 void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch);
 void child_end_overlap(struct child_record *child, const char *node);
-struct handoff_state *handoff_state_ref(struct handoff_state *handoff); /* Accepts NULL */
-void handoff_state_unref(struct handoff_state *handoff);                /* Accepts NULL */
 /* Joins or leaves a group at run time. The groups of the spec are not affected. */
 void child_join(struct child_record *child, const char *group);
 void child_leave(struct child_record *child, const char *group);
@@ -47,19 +47,13 @@ bool supervisor_is_ordered(const struct supervisor_record *supervisor);
 /* Takes ownership of the message. */
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
 
-/* NULL is the empty window. */
-struct restart_window *restart_window_ref(const struct restart_window *window);
-void restart_window_unref(struct restart_window *window);
-/* Returns a new window with `added` more restarts at `now_ms`, cut to the newest `keep`. Drops
- * times more than `width_ms` from now, also future ones, which mean that the clock was set back. */
-struct restart_window *restart_window_add(const struct restart_window *window, uint32_t added,
-                                          uint64_t now_ms, uint64_t width_ms, size_t keep);
-/* Copies the times. */
-struct restart_window *restart_window_new(const uint64_t *at_ms, size_t count);
-
 /* Replaces a g_malloc'ed string; `value` NULL clears it. */
 void string_set(char **string, const char *value);
-/* Replaces a vector with a copy of `values`; NULL if `count` is 0. */
-void strings_set(char ***strings, char *const *values, size_t count);
+/* Replaces a repeated string field of a message with a copy of `values`, which may borrow from it.
+ * An empty field is NULL, as in a new message. */
+#define STRINGS_SET(message, field, values, count)                                                 \
+    strings_set(&(message)->field, &(message)->n_##field, values, count)
+#define STRINGS_CLEAR(message, field) STRINGS_SET(message, field, NULL, 0)
+void strings_set(char ***strings, size_t *string_count, char *const *values, size_t count);
 
 #endif

@@ -44,19 +44,7 @@ Brood__ChildSpec *spec_unpack(const struct spec *spec);
 /* The same in an arena (model/arena.h), which then owns it. */
 Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator);
 
-/* The times of recent restarts, oldest first. Immutable and reference-counted; NULL is empty. */
-struct restart_window {
-    gatomicrefcount references;
-    size_t count;
-    uint64_t at_ms[];
-};
-
-/* A child's part in a restart of several children. */
-enum child_turn {
-    TURN_NONE,
-    TURN_WAITS,  /* it is to be stopped, or waits until it may be started */
-    TURN_STARTS, /* it is being started */
-};
+#define TURN(turn) BROOD__CHILD_RARE__TURN__##turn
 
 #define CHILD_STATES 10
 
@@ -76,64 +64,8 @@ struct lineage {
 struct prefetch {
     struct spec *outgoing; /* of assigned_generation, which runs on */
     uint64_t index;        /* when the node was asked */
-    char *trouble;         /* why its last attempt failed, or NULL */
+    char *error;           /* why its last attempt failed, or NULL */
     bool done;             /* it has them, and a rollout decides when the child is stopped */
-};
-
-/* The fields of a child that most children leave at their defaults. Stored records that do so share
- * one read-only instance; a record that is still being edited has its own. */
-struct child_rare {
-    /* Asked of its node. */
-    int64_t stop_within_ms; /* -1: the spec's shutdown_ms */
-    char *signal;           /* the last one asked for; NULL: none */
-    uint64_t signal_index;
-    uint64_t reload_index; /* when a reload was last asked for; 0: never in this epoch */
-
-    /* Of the agent's last report. */
-    uint64_t restart_at_ms;
-    char *status_text;       /* NULL: none */
-    uint64_t reloaded_index; /* the newest reload_index that has been dealt with */
-    char *reload_trouble;    /* why that reload failed, or NULL */
-    char **limits_in_force;  /* NULL-terminated; NULL: none */
-
-    char **joined; /* groups joined at run time: sorted, NULL-terminated; or NULL */
-
-    /* Supervision. */
-    struct restart_window *window; /* its restarts, with on_limit = stop_child */
-    char *given_up;                /* why it will be failed once stopped, or NULL */
-    uint64_t order_index;          /* replaces create_index in the order of siblings, unless 0 */
-    uint32_t ends;                 /* exits in this epoch that call for a restart */
-    uint32_t streak;               /* consecutive ones, across epochs; sets the back-off */
-    enum child_turn turn;
-
-    /* The hand-off. */
-    bool handoff_leaves;       /* it moves even if it asks to stay */
-    bool handoff_conflict;     /* the state comes from an overlapping older epoch */
-    uint64_t handoff_index;    /* when its process was asked for its state; 0: it is not asked */
-    int64_t handoff_within_ms; /* to answer */
-    int64_t handoff_stop_ms;   /* the stop_within_ms of the stop that follows */
-    struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
-    uint64_t handoff_state_index;        /* the revision at which it was exported */
-    char *handoff_trouble;               /* why it stayed, or was not given the state; or NULL */
-    /* Older epochs that may still run on lost nodes (partition policy `overlap`). */
-    size_t overlap_count;
-    struct overlap {
-        char *node;
-        uint64_t epoch;
-    } *overlaps;
-
-    /* Artifacts. */
-    struct prefetch *prefetch; /* NULL, unless an older generation runs on meanwhile */
-    char **kept_folders;       /* of generations that ran well, newest first; or NULL */
-
-    /* For the next placement. */
-    char *misplaced;        /* why its placement forbids its node, or NULL */
-    char *move_to;          /* asked for by a move */
-    char *avoid_node;       /* where its local budget was spent, or where it is moved away from */
-    char **tried_nodes;     /* where it could not be started; NULL-terminated; NULL: none */
-    uint64_t not_before_ms; /* earliest placement, by the leader's wall clock; 0: now */
-    uint64_t ended_at_ms;   /* when it completed or finally failed; else 0 */
-    uint32_t exhausted;     /* times in a row that a local budget was spent */
 };
 
 /* Its const strings are shared (base/shared_string.h). The order of the fields avoids padding. */
@@ -141,7 +73,12 @@ struct child_record {
     gatomicrefcount references;
     uint32_t place; /* among the children that were created by one command */
     struct spec *spec;
-    struct child_rare *rare; /* never NULL */
+    /* Never NULL. Stored records that have only its defaults share one read-only instance; a record
+     * that is being edited has its own. */
+    Brood__ChildRare *rare;
+    /* These two are not in `rare`, so that a copy of the record shares their bulk. */
+    struct prefetch *prefetch;           /* NULL, unless an older generation runs on meanwhile */
+    struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
     uint64_t generation;
     struct lineage lineage;
     uint64_t create_index, modify_index;
@@ -238,8 +175,8 @@ struct supervisor_record {
     bool removing;
     uint64_t create_index, modify_index;
 
-    struct restart_window *window; /* restarts of all children, with on_limit = stop_all */
-    char *reason;                  /* why all of its children were stopped; "": they were not */
+    Brood__RestartWindow *window; /* of all children, with on_limit = stop_all; or NULL */
+    char *reason;                 /* why all of its children were stopped; "": they were not */
     enum sibling_step step;
     char *restart_reason; /* which child ended and how; "" when idle */
     uint64_t restart_begun_ms;

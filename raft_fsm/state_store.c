@@ -58,11 +58,11 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
 {
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     supervisor->by_state[child->state] += step;
-    if (child->rare->turn != TURN_NONE) supervisor->waiting += step;
+    if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
     if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
     else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
-    if (child->rare->overlap_count > 0)
+    if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
     if (supervisor->record->step != SIBLINGS_IDLE)
         g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);

@@ -2,6 +2,7 @@
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/records.h"
 
 void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
                             const char *name, uint64_t index)
@@ -21,15 +22,13 @@ void agent_assignments_clear(struct agent_assignments *taken)
 
 static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
 {
-    assignment->keep = g_strdupv(child->rare->kept_folders);
-    assignment->n_keep =
-        child->rare->kept_folders != NULL ? g_strv_length(child->rare->kept_folders) : 0;
-    if (child->rare->prefetch == NULL) return;
+    STRINGS_SET(assignment, keep, child->rare->kept_folders, child->rare->n_kept_folders);
+    if (child->prefetch == NULL) return;
     message_autofree Brood__ChildSpec *next = spec_unpack(child->spec);
     assignment->fetch = g_steal_pointer(&next->artifacts);
     assignment->n_fetch = next->n_artifacts;
     next->n_artifacts = 0;
-    MESSAGE_SET(assignment, fetch_index, child->rare->prefetch->index);
+    MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
 }
 
 static Brood__Assignment *assignment_of(const struct child_record *child)
@@ -54,11 +53,11 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     assignment->has_handoff = assignment->has_handoff_within_ms = child->rare->handoff_index != 0;
     assignment->handoff = child->rare->handoff_index;
     assignment->handoff_within_ms = child->rare->handoff_within_ms;
-    if (child->rare->handoff_state != NULL && !child->want_down) {
+    if (child->handoff_state != NULL && !child->want_down) {
         Brood__HandoffState *waiting = assignment->handoff_state =
             message_new(&brood__handoff_state__descriptor);
         MESSAGE_SET(waiting, index, child->rare->handoff_state_index);
-        waiting->text = g_strdup(handoff_state_text(child->rare->handoff_state));
+        waiting->text = g_strdup(handoff_state_text(child->handoff_state));
         MESSAGE_SET(waiting, conflict, child->rare->handoff_conflict);
     }
     assignment->signal = g_strdup(child->rare->signal);

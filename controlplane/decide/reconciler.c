@@ -117,7 +117,7 @@ static void set_due(struct reconciler *reconciler, const char *name, uint64_t at
 static bool wants_placement(const struct child_record *child)
 {
     return child->node == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-           child->rare->ended_at_ms == 0 && child->rare->turn != TURN_WAITS;
+           child->rare->ended_at_ms == 0 && child->rare->turn != TURN(WAITS);
 }
 
 /* When an ended child's record expires; 0: never. */

@@ -89,16 +89,16 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
 
     switch (until) {
     case CHILD_WAIT_RUNNING:
-        if (child->rare->prefetch != NULL &&
+        if (child->prefetch != NULL &&
             waiting->generation != 0) /* what runs is not what it wrote */
-            return child->rare->prefetch->trouble != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
+            return child->prefetch->error != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
             child->rare->handoff_index == 0) { /* a child in hand-off is about to move */
             return VERDICT_REACHED;
         }
         if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED)
             return VERDICT_NEVER;
-        if (child->node != NULL || child->rare->turn != TURN_NONE) return VERDICT_NOT_YET;
+        if (child->node != NULL || child->rare->turn != TURN(NONE)) return VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch)
             return VERDICT_REACHED; /* it ran, and is done already */
         /* The child that this request wrote has used up its restart_limit, or can start nowhere. A

@@ -102,8 +102,7 @@ static bool scan_child(const struct child_record *child, void *data)
         (filter->group != NULL && !child_in_group(child, filter->group))) {
         return true;
     }
-    if (scan->fetch_failed &&
-        (child->rare->prefetch == NULL || child->rare->prefetch->trouble == NULL))
+    if (scan->fetch_failed && (child->prefetch == NULL || child->prefetch->error == NULL))
         return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view view = child_view_acquire(scan->state, child);

@@ -1,5 +1,6 @@
 #include "model/auth/token_rules.h"
 
+#include "base/compare.h"
 #include "model/json/json.h"
 #include "model/limits.h"
 #include "model/spec/artifact.h"
@@ -149,13 +150,6 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
 
 /* ------------------------------------------------------------------ rules */
 
-static bool contains(char *const *texts, size_t count, const char *text)
-{
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(texts[i], text) == 0) return true;
-    return false;
-}
-
 static bool covers(const Brood__Rule *rule, const struct subject *subject)
 {
     const char *value;
@@ -164,9 +158,8 @@ static bool covers(const Brood__Rule *rule, const struct subject *subject)
     if ((value = scope_value(rule->scope, "prefix:")) != NULL)
         return subject->name != NULL && g_str_has_prefix(subject->name, value);
     if ((value = scope_value(rule->scope, "group:")) != NULL) {
-        return contains(subject->groups, subject->group_count, value) ||
-               (subject->joined != NULL &&
-                g_strv_contains((const char *const *)subject->joined, value));
+        return strings_contain(subject->groups, subject->group_count, value) ||
+               strings_contain(subject->joined, subject->joined_count, value);
     }
     return strcmp(rule->scope, "all") == 0;
 }
@@ -174,8 +167,8 @@ static bool covers(const Brood__Rule *rule, const struct subject *subject)
 /* Compared as text: only a node knows which name has which number, or which groups. */
 static bool has_user(const Brood__Rule *rule, const char *user)
 {
-    return contains(rule->users, rule->n_users, user) ||
-           contains(rule->users, rule->n_users, "root");
+    return strings_contain(rule->users, rule->n_users, user) ||
+           strings_contain(rule->users, rule->n_users, "root");
 }
 
 bool token_allows(const Brood__Token *token, Brood__Rule__Right right,

@@ -30,7 +30,8 @@ struct subject {
     const char *supervisor;
     char *const *groups;
     size_t group_count;
-    char *const *joined; /* more groups, NULL-terminated; may be NULL */
+    char *const *joined; /* more groups */
+    size_t joined_count;
 };
 
 /* In all of these a NULL token stands for a caller whom no rules limit. */

@@ -113,7 +113,7 @@ static void release_by_status(struct state *state, struct child_record *next,
             return;
         }
         if (child_may_start_later(next)) {
-            g_clear_pointer(&next->rare->tried_nodes, g_strfreev);
+            STRINGS_CLEAR(next->rare, tried_nodes);
             if (ends == 0) next->rare->streak += 1; /* a failed start counts too */
             release_to_restart(state, next, MAX(ends, 1), consequence);
             return;
@@ -159,7 +159,7 @@ static void release_to_place(const struct state *state, const struct child_recor
         shared_string_set(&next->previous_node, NULL);
     next->state = waits ? BROOD__CHILD_STATE__BACKOFF : BROOD__CHILD_STATE__PENDING;
     next->rare->exhausted = 0;
-    g_clear_pointer(&next->rare->tried_nodes, g_strfreev);
+    STRINGS_CLEAR(next->rare, tried_nodes);
     if (!waits) {
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
         shared_string_set(&next->reason, "");
@@ -248,7 +248,7 @@ static struct child_record *without_node(struct state *state, const struct child
     }
     handoff_give_up(state, next, "its node was lost before it answered");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
-    *was_wanted = !next->want_down && next->rare->prefetch == NULL;
+    *was_wanted = !next->want_down && next->prefetch == NULL;
     child_set_prefetch(next, NULL);
     shared_string_set(&next->previous_node, child->node);
     shared_string_set(&next->node, NULL);
@@ -257,13 +257,13 @@ static struct child_record *without_node(struct state *state, const struct child
     next->rare->stop_within_ms = -1;
     next->pid = 0;
     next->ready = next->unkillable = false;
-    g_clear_pointer(&next->rare->limits_in_force, g_strfreev);
+    STRINGS_CLEAR(next->rare, limits_in_force);
     string_set(&next->rare->status_text, NULL);
     next->rare->restart_at_ms = 0;
     next->rare->signal_index = 0;
     string_set(&next->rare->signal, NULL);
     next->rare->reload_index = next->rare->reloaded_index = 0;
-    string_set(&next->rare->reload_trouble, NULL);
+    string_set(&next->rare->reload_error, NULL);
     return next;
 }
 
@@ -288,7 +288,7 @@ void child_release(struct state *state, const struct child_record *child, enum r
     } else if (next->rare->given_up != NULL) {
         g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
-    } else if (next->rare->turn == TURN_WAITS) {
+    } else if (next->rare->turn == TURN(WAITS)) {
         release_with_siblings(state, next, status, was_wanted);
     } else if (!was_wanted && leaves_temporary) {
         child_give_up(state, next, "its node was drained, and it is temporary");
@@ -478,7 +478,7 @@ static void assign(struct state *state, const struct child_record *child,
     next->rare->restart_at_ms = 0;
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
-    string_set(&next->rare->handoff_trouble, NULL);
+    string_set(&next->rare->handoff_error, NULL);
     child_end_overlap(next, item->node); /* its agent kills the older one before */
     child_settle(state, next);
     state_store_child(state, next, "assigned");
@@ -500,7 +500,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
         if (child == NULL || child->node != NULL || child->removing ||
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             child->generation != item->generation || child->modify_index != item->decided_at ||
-            child->rare->ended_at_ms != 0 || child->rare->turn == TURN_WAITS) {
+            child->rare->ended_at_ms != 0 || child->rare->turn == TURN(WAITS)) {
             continue; /* decided on stale state; the leader looks at the child again */
         }
         if (item->node != NULL) {

@@ -38,7 +38,7 @@ void child_settle(const struct state *state, struct child_record *next)
     }
     next->state = next->reported_state;
     shared_string_set(&next->reason, next->reported_reason);
-    if (next->rare->prefetch != NULL) {
+    if (next->prefetch != NULL) {
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
@@ -74,7 +74,7 @@ static void child_set_idle(struct child_record *next, Brood__ChildState idle)
     next->rare->ended_at_ms = 0;
     next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
     string_set(&next->rare->avoid_node, NULL);
-    g_clear_pointer(&next->rare->tried_nodes, g_strfreev);
+    STRINGS_CLEAR(next->rare, tried_nodes);
 }
 
 /* Ready to be placed. */
@@ -203,7 +203,7 @@ static void update_assigned(struct state *state, struct child_record *next,
                             const Brood__PlanStep *step, bool restarts)
 {
     next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
-    if (next->want_down || next->rare->prefetch != NULL) return;
+    if (next->want_down || next->prefetch != NULL) return;
     if (restarts) {
         shared_string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
@@ -219,7 +219,7 @@ static void update_assigned(struct state *state, struct child_record *next,
  * Not so with artifacts or a reload, which raise a spec's level. */
 static bool replaces_program(const struct child_record *old, const struct spec *spec)
 {
-    return old->rare->prefetch == NULL && old->spec->level == 0 && spec->level == 0 &&
+    return old->prefetch == NULL && old->spec->level == 0 && spec->level == 0 &&
            spec_packed_program_differs(old->spec->packed, old->spec->size, spec->packed,
                                        spec->size);
 }
@@ -240,8 +240,7 @@ static void child_update(struct state *state, const struct child_record *old,
         plan_update(state, old, before, message, &alone);
         step = &alone;
     }
-    if (old->rare->prefetch != NULL)
-        before = spec_unpack_in(child_assigned_spec(old), &arena.allocator);
+    if (old->prefetch != NULL) before = spec_unpack_in(child_assigned_spec(old), &arena.allocator);
     struct child_record *next = child_copy(old);
     bool restarts = spec_needs_restart(before, message);
     bool changes_life = restarts || spec_changes_life(before, message);
@@ -249,7 +248,7 @@ static void child_update(struct state *state, const struct child_record *old,
     next->spec = spec;
     begin_generation(state, next, history_extend(old, spec));
     if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
-        next->rare->turn = TURN_NONE; /* it has no part in what its former siblings do */
+        next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
         next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
     }
     if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
@@ -434,7 +433,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
         return NULL;
     string_set(&next->rare->move_to, node);
-    g_clear_pointer(&next->rare->tried_nodes, g_strfreev); /* the operator overrides them */
+    STRINGS_CLEAR(next->rare, tried_nodes); /* the operator overrides them */
     string_set(&next->rare->avoid_node, node == NULL ? old->node : NULL);
     if (old->node != NULL && !old->want_down)
         child_move_away(state, next, MOVE_REASON_MOVE, -1, false);

@@ -31,8 +31,7 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
         return true;
     }
     result->created = !child_in_group(child, command->group);
-    if (result->created && child->rare->joined != NULL &&
-        g_strv_length(child->rare->joined) >= LIMIT_GROUPS) {
+    if (result->created && child->rare->n_joined >= LIMIT_GROUPS) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
                          "'%s' has joined %d groups already, and no more are allowed", child->name,
                          LIMIT_GROUPS);

@@ -32,9 +32,9 @@ void handoff_give_up(struct state *state, struct child_record *next, const char 
 
 void handoff_drop_state(struct state *state, struct child_record *next, const char *why)
 {
-    if (next->rare->handoff_state == NULL) return;
+    if (next->handoff_state == NULL) return;
     child_set_handoff_state(next, NULL, 0);
-    string_set(&next->rare->handoff_trouble, NULL);
+    string_set(&next->rare->handoff_error, NULL);
     state_note_child(state, next, "handoff_failed", why);
 }
 
@@ -58,7 +58,7 @@ void child_move_away(struct state *state, struct child_record *next, const char 
                                         ? next->spec->handoff_timeout_ms
                                         : MAX(1, MIN(next->spec->handoff_timeout_ms, share_ms));
     next->rare->handoff_stop_ms = deadline_ms < 0 ? -1 : deadline_ms - share_ms;
-    string_set(&next->rare->handoff_trouble, NULL);
+    string_set(&next->rare->handoff_error, NULL);
     state_note_child(state, next, "handoff_begun", reason);
 }
 
@@ -77,8 +77,8 @@ static void stay(struct state *state, struct child_record *next)
     next->wanted_index = state->revision;
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
-    string_set(&next->rare->handoff_trouble, "it was asked to move, and chose to stay");
-    state_note_child(state, next, "handoff_ignored", next->rare->handoff_trouble);
+    string_set(&next->rare->handoff_error, "it was asked to move, and chose to stay");
+    state_note_child(state, next, "handoff_ignored", next->rare->handoff_error);
 }
 
 static void take_answer(struct state *state, struct child_record *next,
@@ -121,10 +121,9 @@ static void take_answer(struct state *state, struct child_record *next,
 static void take_delivery(struct state *state, struct child_record *next, uint64_t index)
 {
     bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
-    if (next->rare->handoff_state == NULL || index != next->rare->handoff_state_index || moves_on)
-        return;
+    if (next->handoff_state == NULL || index != next->rare->handoff_state_index || moves_on) return;
     child_set_handoff_state(next, NULL, 0);
-    string_set(&next->rare->handoff_trouble, NULL);
+    string_set(&next->rare->handoff_error, NULL);
     state_note_child(state, next, "handoff_delivered", NULL);
 }
 
@@ -136,20 +135,20 @@ static bool is_answer(const struct child_record *child, const Brood__ChildStatus
 
 bool handoff_is_news(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    bool waits = child->rare->handoff_state != NULL;
+    bool waits = child->handoff_state != NULL;
     return is_answer(child, status) ||
            (waits && status->handoff_delivered == child->rare->handoff_state_index) ||
            (waits && status->handoff_trouble != NULL &&
-            g_strcmp0(child->rare->handoff_trouble, status->handoff_trouble) != 0);
+            g_strcmp0(child->rare->handoff_error, status->handoff_trouble) != 0);
 }
 
 void handoff_take_status(struct state *state, struct child_record *next,
                          const Brood__ChildStatus *status)
 {
     if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
-    if (next->rare->handoff_state != NULL && status->handoff_trouble != NULL &&
-        g_strcmp0(next->rare->handoff_trouble, status->handoff_trouble) != 0) {
-        string_set(&next->rare->handoff_trouble, status->handoff_trouble);
+    if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
+        g_strcmp0(next->rare->handoff_error, status->handoff_trouble) != 0) {
+        string_set(&next->rare->handoff_error, status->handoff_trouble);
         state_note_child(state, next, "handoff_failed", status->handoff_trouble);
     }
     if (is_answer(next, status)) take_answer(state, next, status->handoff);

@@ -7,10 +7,10 @@
 
 char *overlap_reason(const struct child_record *child)
 {
-    if (child->rare->overlap_count > 0) {
+    if (child->rare->n_overlaps > 0) {
         return g_strdup_printf("it may live on '%s' as well, which was lost: its partition policy "
                                "is overlap",
-                               child->rare->overlaps[child->rare->overlap_count - 1].node);
+                               child->rare->overlaps[child->rare->n_overlaps - 1]->node);
     }
     if (child->spec->partition != BROOD__PARTITION_POLICY__OVERLAP) return NULL;
     return g_strdup("its partition policy is overlap: it may live twice while a node is cut off");
@@ -89,7 +89,7 @@ bool overlap_take_answer(struct state *state, const char *node, const Brood__Chi
     const char *why = answer->reason != NULL ? answer->reason : "the older one had no state";
     struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
-    if (has_state && next->rare->handoff_state == NULL) {
+    if (has_state && next->handoff_state == NULL) {
         child_set_handoff_state(next, answer->state, state->revision);
         next->rare->handoff_conflict = true;
         next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;

@@ -15,7 +15,7 @@ static char *folder_of(const Brood__ChildSpec *spec)
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after)
 {
-    if (old->rare->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
+    if (old->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
         return;
     if (node_is_too_old(state_node(state, old->node), next->spec->level)) return; /* it leaves */
     g_autofree char *has = folder_of(before);
@@ -28,10 +28,10 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
 
 bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus *status)
 {
-    const struct prefetch *prefetch = child->rare->prefetch;
+    const struct prefetch *prefetch = child->prefetch;
     return prefetch != NULL && !prefetch->done && status->fetched == prefetch->index &&
            (status->fetch_trouble == NULL ||
-            g_strcmp0(status->fetch_trouble, prefetch->trouble) != 0);
+            g_strcmp0(status->fetch_trouble, prefetch->error) != 0);
 }
 
 /* What a rollout has left unfinished waits for the next deployment: nothing paces it meanwhile, and
@@ -55,36 +55,35 @@ void prefetch_take_status(struct state *state, struct child_record *next,
         child_want_down(state, next, -1);
         return;
     }
-    string_set(&next->rare->prefetch->trouble, status->fetch_trouble);
-    next->rare->prefetch->done = status->fetch_trouble == NULL;
+    string_set(&next->prefetch->error, status->fetch_trouble);
+    next->prefetch->done = status->fetch_trouble == NULL;
     child_settle(state, next);
-    if (!next->rare->prefetch->done)
-        state_note_child(state, next, "fetch_failed", status->fetch_trouble);
+    if (!next->prefetch->done) state_note_child(state, next, "fetch_failed", status->fetch_trouble);
 }
 
 bool prefetch_has_failed(const struct child_record *child)
 {
-    return child->rare->prefetch != NULL && child->rare->prefetch->trouble != NULL;
+    return child->prefetch != NULL && child->prefetch->error != NULL;
 }
 
 void prefetch_again(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
-    next->rare->prefetch->index = next->wanted_index = state->revision;
-    string_set(&next->rare->prefetch->trouble, NULL);
-    next->rare->prefetch->done = false;
+    next->prefetch->index = next->wanted_index = state->revision;
+    string_set(&next->prefetch->error, NULL);
+    next->prefetch->done = false;
     child_settle(state, next);
     state_store_child(state, next, "state");
 }
 
 char *prefetch_reason(const struct child_record *child)
 {
-    const char *trouble = child->rare->prefetch->trouble;
+    const char *trouble = child->prefetch->error;
     return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
                            child->assigned_generation,
-                           trouble != NULL ? "because the new artifacts cannot be fetched: "
-                           : child->rare->prefetch->done ? "until a rollout may stop it"
-                                                         : "while the new artifacts are fetched",
+                           trouble != NULL         ? "because the new artifacts cannot be fetched: "
+                           : child->prefetch->done ? "until a rollout may stop it"
+                                                   : "while the new artifacts are fetched",
                            trouble != NULL ? trouble : "");
 }
 
@@ -96,7 +95,8 @@ void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before
     g_autofree char *folder = folder_of(before);
     char *kept[LIMIT_KEPT_FOLDERS] = {folder};
     size_t count = 1;
-    for (char **at = next->rare->kept_folders; at != NULL && *at != NULL; at++)
-        if (count < LIMIT_KEPT_FOLDERS && strcmp(*at, folder) != 0) kept[count++] = *at;
-    strings_set(&next->rare->kept_folders, kept, count);
+    for (size_t i = 0; i < next->rare->n_kept_folders && count < LIMIT_KEPT_FOLDERS; i++)
+        if (strcmp(next->rare->kept_folders[i], folder) != 0)
+            kept[count++] = next->rare->kept_folders[i];
+    STRINGS_SET(next->rare, kept_folders, kept, count);
 }

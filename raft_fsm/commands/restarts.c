@@ -1,5 +1,6 @@
 /* restarts.c — how often children were started again: the streak of each, the window of their
  * supervisor, and what happens at max_restarts. Documented in docs/restarts.md. */
+#include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -10,13 +11,13 @@
 void child_reset_restarts(struct state *state, struct child_record *next)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
-    g_clear_pointer(&next->rare->window, restart_window_unref);
+    g_clear_pointer(&next->rare->window, message_free);
     next->rare->streak = 0;
     next->rare->exhausted = 0;
     string_set(&next->rare->given_up, NULL);
     if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
     struct supervisor_record *cleared = supervisor_copy(supervisor);
-    g_clear_pointer(&cleared->window, restart_window_unref);
+    g_clear_pointer(&cleared->window, message_free);
     string_set(&cleared->reason, "");
     state_store_supervision(state, cleared, NULL, NULL);
 }
@@ -116,15 +117,23 @@ static char *last_end(const struct child_record *child)
                                       : g_strdup_printf("exit code %d", child->exit_code);
 }
 
-static size_t count_in(struct restart_window **window, const struct supervisor_record *supervisor,
+/* Adds restarts at `now_ms`, and returns how many there are within max_seconds, up to
+ * max_restarts + 1. Times that far in the future are dropped too: the clock was set back. */
+static size_t count_in(Brood__RestartWindow **place, const struct supervisor_record *supervisor,
                        uint32_t added, uint64_t now_ms)
 {
-    struct restart_window *next =
-        restart_window_add(*window, added, now_ms, (uint64_t)supervisor->spec->max_seconds * 1000,
-                           (size_t)supervisor->spec->max_restarts + 1);
-    restart_window_unref(*window);
-    *window = next;
-    return next != NULL ? next->count : 0;
+    if (*place == NULL) *place = message_new(&brood__restart_window__descriptor);
+    Brood__RestartWindow *window = *place;
+    uint64_t width_ms = (uint64_t)supervisor->spec->max_seconds * 1000;
+    size_t keep = (size_t)supervisor->spec->max_restarts + 1, fresh = MIN(added, keep), count = 0;
+    window->at_ms = g_renew(uint64_t, window->at_ms, window->n_at_ms + fresh);
+    for (size_t i = 0; i < window->n_at_ms; i++) {
+        uint64_t at_ms = window->at_ms[i];
+        if (MAX(at_ms, now_ms) - MIN(at_ms, now_ms) < width_ms) window->at_ms[count++] = at_ms;
+    }
+    for (size_t i = 0; i < fresh; i++)
+        window->at_ms[count++] = now_ms;
+    return window->n_at_ms = MIN(count, keep); /* the caller discards a full window */
 }
 
 enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
@@ -134,7 +143,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     if (!supervisor->spec->has_max_restarts || added == 0) return RESTARTS_KEPT;
     bool all = supervisor->spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
     struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
-    struct restart_window **window = all ? &counting->window : &next->rare->window;
+    Brood__RestartWindow **window = all ? &counting->window : &next->rare->window;
     bool too_many =
         count_in(window, supervisor, added, state->stamp_ms) > supervisor->spec->max_restarts;
     if (too_many) {
@@ -149,7 +158,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
                                   supervisor->spec->max_restarts, supervisor->spec->max_seconds,
                                   last);
         string_set(&next->rare->given_up, reason);
-        g_clear_pointer(window, restart_window_unref);
+        g_clear_pointer(window, message_free);
     }
     if (counting != NULL) state_store_supervision(state, counting, NULL, NULL);
     if (!too_many) return RESTARTS_KEPT;
@@ -162,11 +171,11 @@ static void stop_one(struct state *state, const struct child_record *child, cons
     struct child_record *next = child_copy(child);
     if (child->node == NULL) {
         child_give_up(state, next, reason);
-        next->rare->turn = TURN_NONE;
+        next->rare->turn = TURN(NONE);
     } else {
         string_set(&next->rare->given_up, reason);
         if (child->ordered) {
-            next->rare->turn = TURN_WAITS; /* it is stopped when its turn comes */
+            next->rare->turn = TURN(WAITS); /* it is stopped when its turn comes */
         } else {
             shared_string_set(&next->reason, reason);
             child_want_down(state, next, -1);

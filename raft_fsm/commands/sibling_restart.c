@@ -29,7 +29,7 @@ static bool wants_to_run(const struct child_record *child)
 static void wait_for_turn(struct state *state, const struct child_record *child, const char *why)
 {
     struct child_record *next = child_copy(child);
-    next->rare->turn = TURN_WAITS;
+    next->rare->turn = TURN(WAITS);
     if (child->node != NULL) {
         state_store_child(state, next, NULL);
         return;
@@ -85,7 +85,7 @@ void sibling_restart_admit(struct state *state, const struct child_record *child
 static void end_turn(struct state *state, const struct child_record *child, const char *event)
 {
     struct child_record *next = child_copy(child);
-    next->rare->turn = TURN_NONE;
+    next->rare->turn = TURN(NONE);
     state_store_child(state, next, event);
 }
 
@@ -115,10 +115,10 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         const struct child_record *child = g_ptr_array_index(children, i);
         bool placeable = child->node == NULL && wants_to_run(child);
         /* An update during the wait has cleared its reason. */
-        bool says_nothing = child->rare->turn == TURN_WAITS && child->reason[0] == '\0';
-        if (placeable && (child->rare->turn == TURN_NONE || says_nothing))
+        bool says_nothing = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
+        if (placeable && (child->rare->turn == TURN(NONE) || says_nothing))
             wait_for_turn(state, child, reason);
-        else if (child->rare->turn != TURN_NONE && child->node == NULL && !placeable)
+        else if (child->rare->turn != TURN(NONE) && child->node == NULL && !placeable)
             end_turn(state, child, NULL);
     }
 }
@@ -126,8 +126,8 @@ static void gather(struct state *state, const struct supervisor_record *supervis
 static bool scan_child(const struct child_record *child, void *data)
 {
     struct scan *scan = data;
-    if (child->rare->turn == TURN_NONE) return true;
-    bool stops = child->rare->turn == TURN_WAITS && child->node != NULL;
+    if (child->rare->turn == TURN(NONE)) return true;
+    bool stops = child->rare->turn == TURN(WAITS) && child->node != NULL;
     if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0))
         scan->stop = child;
     if (scan->start == NULL || child_compare_order(child, scan->start) < 0) scan->start = child;
@@ -153,7 +153,7 @@ static void step_start(struct state *state, const struct supervisor_record *supe
 {
     struct child_record *next = child_copy(child);
     struct supervisor_record *record = supervisor_copy(supervisor);
-    next->rare->turn = TURN_STARTS;
+    next->rare->turn = TURN(STARTS);
     next->rare->not_before_ms = next->rare->restart_at_ms = 0;
     shared_string_set(&next->reason, "");
     if (record->restart_not_before_ms > state->stamp_ms) {
@@ -198,7 +198,7 @@ static bool advance(struct state *state, const char *name)
         sibling_restart_end(state, name);
         return false;
     }
-    if (scan.start->rare->turn == TURN_WAITS) {
+    if (scan.start->rare->turn == TURN(WAITS)) {
         step_start(state, supervisor, scan.start);
         return false;
     }

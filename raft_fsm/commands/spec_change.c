@@ -1,5 +1,6 @@
 /* spec_change.c — decides what a new spec does to its child. A dry run shows this plan and the real
  * command follows it, so the two cannot differ. */
+#include "base/compare.h"
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
@@ -80,11 +81,9 @@ static bool will_be_named(const char *entry, const struct put *put)
 {
     const char *group = g_str_has_prefix(entry, "group:") ? entry + strlen("group:") : NULL;
     if (group == NULL) return strcmp(entry, put->spec->name) == 0;
-    for (size_t i = 0; i < put->spec->n_groups; i++)
-        if (strcmp(put->spec->groups[i], group) == 0) return true;
-    const char *const *joined =
-        put->old != NULL ? (const char *const *)put->old->rare->joined : NULL;
-    return joined != NULL && g_strv_contains(joined, group);
+    return strings_contain(put->spec->groups, put->spec->n_groups, group) ||
+           (put->old != NULL &&
+            strings_contain(put->old->rare->joined, put->old->rare->n_joined, group));
 }
 
 /* As state_apart_nodes, but once all of the specs are put. */
@@ -180,7 +179,7 @@ static void plan_effects(struct puts *puts, struct put *put, const Brood__ChildS
 {
     const struct child_record *old = put->old;
     message_autofree Brood__ChildSpec *outgoing =
-        old->rare->prefetch != NULL ? spec_unpack(old->rare->prefetch->outgoing) : NULL;
+        old->prefetch != NULL ? spec_unpack(old->prefetch->outgoing) : NULL;
     const Brood__ChildSpec *running = outgoing != NULL ? outgoing : stored;
     step->restarts = runs_again(old, running, put->spec);
     if (old->node == NULL || old->want_down) return;

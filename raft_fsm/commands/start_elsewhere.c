@@ -16,11 +16,10 @@ static bool is_of_its_node(Brood__ChildStatus__Failure failure)
 
 static void add_tried(struct child_record *next, const char *node)
 {
-    guint count = next->rare->tried_nodes != NULL ? g_strv_length(next->rare->tried_nodes) : 0;
+    Brood__ChildRare *rare = next->rare;
     if (child_has_tried(next, node)) return;
-    next->rare->tried_nodes = g_renew(char *, next->rare->tried_nodes, count + 2);
-    next->rare->tried_nodes[count] = g_strdup(node);
-    next->rare->tried_nodes[count + 1] = NULL;
+    rare->tried_nodes = g_renew(char *, rare->tried_nodes, rare->n_tried_nodes + 1);
+    rare->tried_nodes[rare->n_tried_nodes++] = g_strdup(node);
 }
 
 bool child_tries_elsewhere(const struct state *state, struct child_record *next)
@@ -28,7 +27,7 @@ bool child_tries_elsewhere(const struct state *state, struct child_record *next)
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure))
         return false;
     add_tried(next, next->previous_node);
-    if (g_strv_length(next->rare->tried_nodes) >= LIMIT_TRIED_NODES) return false;
+    if (next->rare->n_tried_nodes >= LIMIT_TRIED_NODES) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (!child_has_tried(next, at.node->name) &&
@@ -47,8 +46,10 @@ char *child_tried_reason(const struct child_record *child, const char *reason)
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
         return g_strconcat(reason, ", and it is temporary", NULL);
-    if (child->rare->tried_nodes == NULL || g_strv_length(child->rare->tried_nodes) < 2)
-        return g_strdup(reason);
-    g_autofree char *nodes = g_strjoinv(", ", child->rare->tried_nodes);
-    return g_strdup_printf("%s (tried on %s)", reason, nodes);
+    if (child->rare->n_tried_nodes < 2) return g_strdup(reason);
+    GString *text = g_string_new(reason);
+    for (size_t i = 0; i < child->rare->n_tried_nodes; i++)
+        g_string_append_printf(text, "%s%s", i == 0 ? " (tried on " : ", ",
+                               child->rare->tried_nodes[i]);
+    return g_string_free(g_string_append_c(text, ')'), FALSE);
 }

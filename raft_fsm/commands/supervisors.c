@@ -68,9 +68,9 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(g_ptr_array_index(children, i));
         next->ordered = ordered;
-        bool waited = !ordered && next->rare->turn != TURN_NONE && next->node == NULL;
+        bool waited = !ordered && next->rare->turn != TURN(NONE) && next->node == NULL;
         if (waited) shared_string_set(&next->reason, "");
-        if (!ordered) next->rare->turn = TURN_NONE;
+        if (!ordered) next->rare->turn = TURN(NONE);
         if (next->node != NULL) next->wanted_index = state->revision;
         state_store_child(state, next, waited || next->node != NULL ? "strategy" : NULL);
     }
@@ -83,7 +83,7 @@ static void take_spec(struct supervisor_record *record, const Brood__PutSupervis
     if (has_spec(record, spec)) return; /* the restart count stays */
     message_free(record->spec);
     record->spec = supervisor_canonical_copy(spec);
-    g_clear_pointer(&record->window, restart_window_unref); /* a new limit counts from 0 */
+    g_clear_pointer(&record->window, message_free); /* a new limit counts from 0 */
     string_set(&record->reason, "");
 }
 

@@ -370,7 +370,7 @@ const struct step *state_step(const struct state *state, const char *name)
 bool child_serves(const struct child_record *child)
 {
     return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
-           child->rare->handoff_index == 0 && child->rare->turn != TURN_WAITS;
+           child->rare->handoff_index == 0 && child->rare->turn != TURN(WAITS);
 }
 
 bool child_is_up(const struct child_record *child)
@@ -401,7 +401,7 @@ static bool may_unblock(const struct child_record *old, const struct child_recor
 {
     if (old == NULL) return false;
     if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
-    bool may_leave_group = old->spec != next->spec || old->rare->joined != NULL;
+    bool may_leave_group = old->spec != next->spec || old->rare->n_joined > 0;
     return !child_is_up(old) && (!child_is_missed(next) || may_leave_group);
 }
 

@@ -111,7 +111,7 @@ static char *failure_of(const struct child_record *child)
         g_str_has_suffix(bracket, ")"))
         return g_strndup(bracket + 1, strlen(bracket) - 2);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
-        child->rare->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
+        child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
     if (child->exit_oom) return g_strdup("out of memory");
     if (child->exit_signal != NULL) return g_strconcat("killed by ", child->exit_signal, NULL);
@@ -122,7 +122,7 @@ static char *failure_of(const struct child_record *child)
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
     const Brood__Deployment *head = step->deployment->head;
-    return child->rare->reload_trouble != NULL &&
+    return child->rare->reload_error != NULL &&
            child->rare->reloaded_index == child->rare->reload_index &&
            child->rare->reload_index >= head->create_index && !head->rolling_back;
 }
@@ -162,9 +162,8 @@ static void judge(struct state *state, struct step *step)
         g_autofree char *reason = failure_of(child);
         step_fail(state, step, child, reason);
     } else if (reload_has_failed(step, child)) {
-        step_fail(state, step, child, child->rare->reload_trouble);
-    } else if (!step->deployment->gradual && child->rare->prefetch != NULL &&
-               child->rare->prefetch->done) {
+        step_fail(state, step, child, child->rare->reload_error);
+    } else if (!step->deployment->gradual && child->prefetch != NULL && child->prefetch->done) {
         prefetch_again(state, child); /* a rollout has left it; its node's answer now stops it */
     } else if (step->state == STEP(STARTING) &&
                child->rare->reloaded_index >= child->rare->reload_index) {
@@ -229,7 +228,7 @@ static void retry(struct state *state, const struct step *step)
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
                    child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(step, child);
-    bool is_stale = child->rare->reload_trouble != NULL &&
+    bool is_stale = child->rare->reload_error != NULL &&
                     child->rare->reloaded_index == child->rare->reload_index;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
     if (is_down) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
@@ -263,8 +262,7 @@ static void step_begin(struct state *state, struct step *step)
 static const struct child_record *fetched_child(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
-    return child != NULL && child->rare->prefetch != NULL && child->rare->prefetch->done ? child
-                                                                                         : NULL;
+    return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
 }
 
 /* A download takes time, in which a peer may have gone down. So the pacer is asked again. */

@@ -208,7 +208,7 @@ static bool find_plain_secret(const struct child_record *child, void *data)
     bool *found = data;
     const struct history *history = child->lineage.history;
     *found = has_plain_secrets(child->spec) || (history != NULL && history->has_plain_secrets) ||
-             (child->rare->prefetch != NULL && has_plain_secrets(child->rare->prefetch->outgoing));
+             (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing));
     return !*found;
 }
 
@@ -271,8 +271,7 @@ static void append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind, c
 static void append_supervisor(GByteArray *bytes, const struct supervisor_record *record)
 {
     Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
-    message.n_restarts_ms = record->window != NULL ? record->window->count : 0;
-    message.restarts_ms = record->window != NULL ? record->window->at_ms : NULL;
+    message.window = record->window;
     message.reason = record->reason;
     message.plan_reason = record->restart_reason;
     if (record->step != SIBLINGS_IDLE) {
@@ -319,20 +318,9 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
     status->reason = (char *)child->reported_reason;
     MESSAGE_SET(status, pid, child->pid);
     MESSAGE_SET(status, ready, child->ready);
-    status->status_text = child->rare->status_text;
-    if (child->rare->reloaded_index != 0)
-        MESSAGE_SET(status, reloaded_index, child->rare->reloaded_index);
-    status->reload_trouble = child->rare->reload_trouble;
     if (child->unkillable) MESSAGE_SET(status, unkillable, child->unkillable);
     MESSAGE_SET(status, failure, child->failure);
     MESSAGE_SET(status, started_at, child->started_at_ms);
-    MESSAGE_SET(status, restart_at, child->rare->restart_at_ms);
-    status->limits_in_force = child->rare->limits_in_force;
-    status->tried_nodes = child->rare->tried_nodes;
-    status->n_limits_in_force =
-        child->rare->limits_in_force != NULL ? g_strv_length(child->rare->limits_in_force) : 0;
-    status->n_tried_nodes =
-        child->rare->tried_nodes != NULL ? g_strv_length(child->rare->tried_nodes) : 0;
     if (!child->has_exit) return;
     last_exit->has_code = child->exit_code >= 0;
     last_exit->code = child->exit_code;
@@ -342,35 +330,17 @@ static void fill_status(const struct child_record *child, Brood__ChildStatus *st
     status->last_exit = last_exit;
 }
 
-static void fill_handoff(const struct child_record *child, Brood__SnapshotChild *message)
+/* Returns `message`, or NULL if there is no prefetch. */
+static Brood__SnapshotPrefetch *fill_prefetch(const struct prefetch *prefetch,
+                                              Brood__SnapshotPrefetch *message)
 {
-    if (child->rare->handoff_index != 0) {
-        MESSAGE_SET(message, handoff_index, child->rare->handoff_index);
-        MESSAGE_SET(message, handoff_leaves, child->rare->handoff_leaves);
-        MESSAGE_SET(message, handoff_within_ms, child->rare->handoff_within_ms);
-        MESSAGE_SET(message, handoff_stop_ms, child->rare->handoff_stop_ms);
-    }
-    message->has_handoff_state_index = child->rare->handoff_state != NULL;
-    message->handoff_state_index = child->rare->handoff_state_index;
-    message->handoff_state = child->rare->handoff_state != NULL
-                                 ? (char *)handoff_state_text(child->rare->handoff_state)
-                                 : NULL;
-    message->handoff_trouble = child->rare->handoff_trouble;
-    message->has_handoff_conflict = message->handoff_conflict = child->rare->handoff_conflict;
-}
-
-static void fill_artifacts(const struct child_record *child, Brood__SnapshotChild *message)
-{
-    const struct prefetch *prefetch = child->rare->prefetch;
-    message->kept_folders = child->rare->kept_folders;
-    message->n_kept_folders =
-        child->rare->kept_folders != NULL ? g_strv_length(child->rare->kept_folders) : 0;
-    if (prefetch == NULL) return;
-    MESSAGE_SET(message, outgoing,
-                ((ProtobufCBinaryData){prefetch->outgoing->size, prefetch->outgoing->packed}));
-    MESSAGE_SET(message, fetch_index, prefetch->index);
-    message->fetch_trouble = prefetch->trouble;
-    if (prefetch->done) MESSAGE_SET(message, fetch_done, true);
+    if (prefetch == NULL) return NULL;
+    brood__snapshot_prefetch__init(message);
+    message->outgoing = (ProtobufCBinaryData){prefetch->outgoing->size, prefetch->outgoing->packed};
+    message->index = prefetch->index;
+    message->error = prefetch->error;
+    message->done = prefetch->done;
+    return message;
 }
 
 static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
@@ -389,39 +359,15 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     MESSAGE_SET(message, assigned_generation, child->assigned_generation);
     MESSAGE_SET(message, want_down, child->want_down);
     if (child->held) MESSAGE_SET(message, held, child->held);
-    message->joined = child->rare->joined;
-    message->n_joined = child->rare->joined != NULL ? g_strv_length(child->rare->joined) : 0;
     MESSAGE_SET(message, wanted_index, child->wanted_index);
-    MESSAGE_SET(message, stop_within_ms, child->rare->stop_within_ms);
     MESSAGE_SET(message, restarts, child->restarts);
     message->previous_node = (char *)child->previous_node;
-    message->move_to = child->rare->move_to;
-    message->avoid_node = child->rare->avoid_node;
-    message->misplaced = child->rare->misplaced;
-    if (child->rare->order_index != 0) MESSAGE_SET(message, order_index, child->rare->order_index);
-    MESSAGE_SET(message, exhausted, child->rare->exhausted);
-    MESSAGE_SET(message, not_before_ms, child->rare->not_before_ms);
-    MESSAGE_SET(message, ended_at_ms, child->rare->ended_at_ms);
     MESSAGE_SET(message, has_run, child->has_run);
-    message->signal = child->rare->signal;
-    MESSAGE_SET(message, signal_index, child->rare->signal_index);
-    if (child->rare->reload_index != 0)
-        MESSAGE_SET(message, reload_index, child->rare->reload_index);
-    fill_handoff(child, message);
-}
-
-static void fill_supervision(const struct child_record *child, Brood__SnapshotSupervision *message)
-{
-    brood__snapshot_supervision__init(message);
-    message->n_restarts_ms = child->rare->window != NULL ? child->rare->window->count : 0;
-    message->restarts_ms = child->rare->window != NULL ? child->rare->window->at_ms : NULL;
-    message->given_up = child->rare->given_up;
-    if (child->rare->ends != 0) MESSAGE_SET(message, ends, child->rare->ends);
-    if (child->rare->streak != 0) MESSAGE_SET(message, streak, child->rare->streak);
-    message->has_turn = child->rare->turn != TURN_NONE;
-    message->turn = (Brood__SnapshotSupervision__Turn)child->rare->turn;
     if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
     if (child->place != 0) MESSAGE_SET(message, place, child->place);
+    message->rare = child->rare;
+    if (child->handoff_state != NULL)
+        message->handoff_state = (char *)handoff_state_text(child->handoff_state);
 }
 
 /* Returns `message`, or NULL if there is nothing to say. */
@@ -441,7 +387,7 @@ static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
 
 static void append_child(GByteArray *bytes, const struct child_record *child)
 {
-    Brood__SnapshotSupervision supervision;
+    Brood__SnapshotPrefetch prefetch;
     Brood__SnapshotLineage lineage;
     Brood__SnapshotChild message = BROOD__SNAPSHOT_CHILD__INIT;
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
@@ -456,22 +402,9 @@ static void append_child(GByteArray *bytes, const struct child_record *child)
     }
     status.ports = pointers;
     status.n_ports = child->port_count;
-    Brood__Overlap *overlaps = g_newa(Brood__Overlap, child->rare->overlap_count + 1);
-    Brood__Overlap **overlap_pointers = g_newa(Brood__Overlap *, child->rare->overlap_count + 1);
-    for (size_t i = 0; i < child->rare->overlap_count; i++) {
-        brood__overlap__init(&overlaps[i]);
-        overlaps[i].node = child->rare->overlaps[i].node;
-        overlaps[i].has_epoch = true;
-        overlaps[i].epoch = child->rare->overlaps[i].epoch;
-        overlap_pointers[i] = &overlaps[i];
-    }
-    message.overlaps = overlap_pointers;
-    message.n_overlaps = child->rare->overlap_count;
     fill_status(child, &status, &last_exit);
     fill_child(child, &message);
-    fill_artifacts(child, &message);
-    fill_supervision(child, &supervision);
-    message.supervision = &supervision;
+    message.prefetch = fill_prefetch(child->prefetch, &prefetch);
     message.lineage = fill_lineage(&child->lineage, &lineage);
     message.status = &status;
     append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_CHILD, &message);

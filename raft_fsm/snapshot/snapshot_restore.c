@@ -63,12 +63,12 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     return NULL;
 }
 
-static const char *restore_supervisor(struct state *state, const Brood__SnapshotSupervisor *message)
+static const char *restore_supervisor(struct state *state, Brood__SnapshotSupervisor *message)
 {
     if (message->spec->name == NULL) return "a supervisor has no name";
     struct supervisor_record *record = supervisor_record_new(message->spec);
     record->by_manifest = message->by_manifest;
-    record->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
+    record->window = g_steal_pointer(&message->window);
     string_set(&record->reason, message->reason != NULL ? message->reason : "");
     if (message->has_plan_starting)
         record->step = message->plan_starting ? SIBLINGS_STARTING : SIBLINGS_STOPPING;
@@ -114,19 +114,6 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     return NULL;
 }
 
-static void restore_supervision(struct child_record *child,
-                                const Brood__SnapshotSupervision *message)
-{
-    if (message == NULL) return;
-    child->rare->window = restart_window_new(message->restarts_ms, message->n_restarts_ms);
-    string_set(&child->rare->given_up, message->given_up);
-    child->rare->ends = message->ends;
-    child->rare->streak = message->streak;
-    child->rare->turn = (enum child_turn)message->turn;
-    child->ordered = message->ordered;
-    child->place = message->place;
-}
-
 static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineage *message)
 {
     if (message == NULL) return;
@@ -134,7 +121,7 @@ static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineag
                                 message->at_ms, message->deployment, message->unproven};
 }
 
-static void restore_fields(struct child_record *child, const Brood__SnapshotChild *message)
+static void restore_fields(struct child_record *child, Brood__SnapshotChild *message)
 {
     child->generation = message->generation;
     child->desired = message->desired;
@@ -148,59 +135,32 @@ static void restore_fields(struct child_record *child, const Brood__SnapshotChil
     child->assigned_generation = message->assigned_generation;
     child->want_down = message->want_down;
     child->held = message->held;
-    for (size_t i = 0; i < message->n_joined; i++)
-        child_join(child, message->joined[i]);
-    restore_supervision(child, message->supervision);
+    child->ordered = message->ordered;
+    child->place = message->place;
     restore_lineage(&child->lineage, message->lineage);
     child->wanted_index = message->wanted_index;
-    child->rare->stop_within_ms = message->stop_within_ms;
     child->restarts = message->restarts;
     shared_string_set(&child->previous_node, message->previous_node);
-    string_set(&child->rare->move_to, message->move_to);
-    string_set(&child->rare->avoid_node, message->avoid_node);
-    string_set(&child->rare->misplaced, message->misplaced);
-    child->rare->order_index = message->order_index;
-    child->rare->exhausted = message->exhausted;
-    child->rare->not_before_ms = message->not_before_ms;
-    child->rare->ended_at_ms = message->ended_at_ms;
-    string_set(&child->rare->signal, message->signal);
-    child->rare->signal_index = message->signal_index;
-    child->rare->reload_index = message->reload_index;
-    if (message->has_handoff_index) {
-        child->rare->handoff_index = message->handoff_index;
-        child->rare->handoff_leaves = message->handoff_leaves;
-        child->rare->handoff_within_ms = message->handoff_within_ms;
-        child->rare->handoff_stop_ms = message->handoff_stop_ms;
-    }
-    child_set_handoff_state(child, message->handoff_state, message->handoff_state_index);
-    child->rare->handoff_conflict = child->rare->handoff_state != NULL && message->handoff_conflict;
-    string_set(&child->rare->handoff_trouble, message->handoff_trouble);
-    for (size_t i = 0; i < message->n_overlaps; i++) {
-        if (message->overlaps[i]->node == NULL) continue;
-        child_add_overlap(child, message->overlaps[i]->node, message->overlaps[i]->epoch);
-    }
-    if (message->status != NULL) {
-        child_take_status(child, message->status);
-        strings_set(&child->rare->tried_nodes, message->status->tried_nodes,
-                    message->status->n_tried_nodes);
-    }
+    child_set_handoff_state(child, message->handoff_state, 0);
+    if (message->status != NULL) child_take_status(child, message->status);
+    /* Last, because the two calls above set these too. */
     child->has_run = message->has_run;
+    child_set_rare(child, g_steal_pointer(&message->rare));
 }
 
-static const char *restore_artifacts(struct child_record *child,
-                                     const Brood__SnapshotChild *message)
+static const char *restore_prefetch(struct child_record *child,
+                                    const Brood__SnapshotPrefetch *message)
 {
-    strings_set(&child->rare->kept_folders, message->kept_folders, message->n_kept_folders);
-    if (!message->has_outgoing) return NULL;
+    if (message == NULL) return NULL;
     struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
     if (outgoing == NULL) return "a child's outgoing spec cannot be read";
-    child_set_prefetch(child, &(struct prefetch){outgoing, message->fetch_index,
-                                                 message->fetch_trouble, message->fetch_done});
+    child_set_prefetch(child,
+                       &(struct prefetch){outgoing, message->index, message->error, message->done});
     spec_unref(outgoing);
     return NULL;
 }
 
-static const char *restore_child(struct state *state, const Brood__SnapshotChild *message)
+static const char *restore_child(struct state *state, Brood__SnapshotChild *message)
 {
     struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
     if (spec == NULL) return "a child's spec cannot be read";
@@ -215,7 +175,7 @@ static const char *restore_child(struct state *state, const Brood__SnapshotChild
         return "a child has no name";
     }
     restore_fields(child, message);
-    const char *fault = restore_artifacts(child, message);
+    const char *fault = restore_prefetch(child, message->prefetch);
     if (fault == NULL) fault = child_check_invariants(child);
     if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
         fault = "a child belongs to a supervisor that is not there";

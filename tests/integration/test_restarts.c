@@ -261,7 +261,7 @@ START_TEST(the_window_slides_and_is_part_of_the_state)
         rig_end(rig, "x", 1, 0);
         rig_wait(rig, 30000);
         ck_assert_str_eq(rig_state(rig, "x"), "running");
-        ck_assert_uint_le(rig_get(rig, "x")->rare->window->count, 3);
+        ck_assert_uint_le(rig_get(rig, "x")->rare->window->n_at_ms, 3);
         rig_change_leader(rig, true);
     }
     ask("x", KIND(MOVE));

@@ -324,7 +324,7 @@ static bool look_before(const struct child_record *other, void *data)
     bool before =
         other->create_index < place->child->create_index ||
         (other->create_index == place->child->create_index && other->place < place->child->place);
-    if (other->rare->turn == TURN_WAITS && before) place->first = false;
+    if (other->rare->turn == TURN(WAITS) && before) place->first = false;
     return place->first;
 }
 
@@ -332,7 +332,7 @@ static bool look_before(const struct child_record *other, void *data)
  * begins a sibling restart. That restart waits for it too. */
 static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
 {
-    struct place_in_order place = {child, child->rare->turn == TURN_STARTS};
+    struct place_in_order place = {child, child->rare->turn == TURN(STARTS)};
     if (state_supervisor(state, child->spec->supervisor)->spec->strategy !=
         BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
         return false;
@@ -347,7 +347,7 @@ static void check_all_stopped(const struct state *state, const char *supervisor)
         const struct task *task = checks.live->pdata[i];
         const struct child_record *child = state_child(state, task->name);
         if (child == NULL || strcmp(child->spec->supervisor, supervisor) != 0) continue;
-        if (child->rare->turn == TURN_NONE || checks.excused[task->node] > 0) continue;
+        if (child->rare->turn == TURN(NONE) || checks.excused[task->node] > 0) continue;
         bool is_older = task->epoch != child->epoch || child->node == NULL;
         if (is_older && process_may_overlap(task->name)) continue;
         /* A stray from before a recovery: its name is held back, which check_alone verifies. */
@@ -535,7 +535,8 @@ static bool visit_child(const struct child_record *child, void *data)
                reason[0] == '\0' || room) {
         settling->why = g_strdup_printf("%s does not run: state %d, node %s, reason '%s'",
                                         child->name, child->state, child->node, reason);
-        bool waits = child->state == BROOD__CHILD_STATE__BACKOFF || child->rare->turn == TURN_WAITS;
+        bool waits =
+            child->state == BROOD__CHILD_STATE__BACKOFF || child->rare->turn == TURN(WAITS);
         settling->waits = child->node == NULL && waits;
     }
     if (settling->why == NULL) settling->why = fake_channels_unsettled(child);

@@ -194,7 +194,7 @@ static void begin_to_wait(const struct child_record *child)
     struct waiting *waiting = g_new0(struct waiting, 1);
     waiting->index = child->rare->handoff_state_index;
     waiting->create_index = child->create_index;
-    waiting->text = g_strdup(handoff_state_text(child->rare->handoff_state));
+    waiting->text = g_strdup(handoff_state_text(child->handoff_state));
     g_hash_table_replace(world.waiting, g_strdup(child->name), waiting);
     coverage_count(COVERED_HANDOFF_EXPORTED);
 }
@@ -202,7 +202,7 @@ static void begin_to_wait(const struct child_record *child)
 static bool wait_as_copied(const struct child_record *child, void *data)
 {
     (void)data;
-    if (child->rare->handoff_state != NULL) begin_to_wait(child);
+    if (child->handoff_state != NULL) begin_to_wait(child);
     return true;
 }
 
@@ -237,7 +237,7 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
         waiting = NULL;
     }
     if (child == NULL) return;
-    if (child->rare->handoff_state != NULL) {
+    if (child->handoff_state != NULL) {
         if (waiting == NULL || waiting->index != child->rare->handoff_state_index)
             begin_to_wait(child);
         return;
@@ -254,11 +254,11 @@ char *fake_channels_unsettled(const struct child_record *child)
 {
     const struct waiting *waiting = g_hash_table_lookup(world.waiting, child->name);
     bool lost = waiting != NULL && waiting->create_index == child->create_index &&
-                child->rare->handoff_state == NULL;
+                child->handoff_state == NULL;
     if (lost) return g_strdup_printf("the state %s of %s was lost", waiting->text, child->name);
     if (child->rare->handoff_index != 0)
         return g_strdup_printf("%s is asked for its state", child->name);
-    if (child->state == BROOD__CHILD_STATE__RUNNING && child->rare->handoff_state != NULL)
+    if (child->state == BROOD__CHILD_STATE__RUNNING && child->handoff_state != NULL)
         return g_strdup_printf("%s was not given its state", child->name);
     return NULL;
 }

@@ -292,7 +292,7 @@ Brood__Command *report_fetched(const struct state *state, const char *name, cons
 {
     Brood__Command *command = report(state, name, BROOD__CHILD_STATE__RUNNING, false);
     Brood__ChildStatus *status = command->report->report->children[0];
-    MESSAGE_SET(status, fetched, state_child(state, name)->rare->prefetch->index);
+    MESSAGE_SET(status, fetched, state_child(state, name)->prefetch->index);
     status->fetch_trouble = g_strdup(trouble);
     return command;
 }

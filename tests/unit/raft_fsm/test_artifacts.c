@@ -56,7 +56,7 @@ START_TEST(a_return_to_what_runs_restarts_nothing_also_after_a_snapshot)
     DONE(with_blob(put_child("web", "/other"), B));
     DONE(report_fetched(state, "web", "HTTP status 404"));
     restore();
-    ck_assert_str_eq(web()->rare->prefetch->trouble, "HTTP status 404");
+    ck_assert_str_eq(web()->prefetch->error, "HTTP status 404");
     ck_assert_int_eq(apply_code(state, delete_blob(A)), FAULT_CONFLICT);
     Brood__Command *back = with_blob(put_child("web", "/run"), A);
     struct apply_result result;
@@ -64,8 +64,7 @@ START_TEST(a_return_to_what_runs_restarts_nothing_also_after_a_snapshot)
     DONE(back);
     ck_assert(!((const Brood__PlanStep *)result.plan->pdata[0])->restarts);
     apply_result_clear(&result);
-    ck_assert(!web()->want_down && web()->rare->prefetch == NULL &&
-              web()->assigned_generation == 3);
+    ck_assert(!web()->want_down && web()->prefetch == NULL && web()->assigned_generation == 3);
 }
 END_TEST
 

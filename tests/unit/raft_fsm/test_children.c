@@ -39,6 +39,12 @@ START_TEST(running_children_share_what_they_have_in_common_until_one_differs)
     struct apply_result result = apply(state, child_request("web", KIND(SIGNAL), NULL));
     ck_assert_str_eq(result.child->rare->signal, "SIGHUP");
     ck_assert_ptr_null(db->rare->signal);
+
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    struct state *restored = snapshot_restore(bytes->data, bytes->len, NULL);
+    ck_assert_ptr_eq(state_child(restored, "db")->rare, db->rare);
+    ck_assert_str_eq(state_child(restored, "web")->rare->signal, "SIGHUP");
+    state_free(restored);
     apply_result_clear(&result);
 }
 END_TEST

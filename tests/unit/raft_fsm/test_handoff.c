@@ -27,8 +27,7 @@ static const struct child_record *web(void)
 
 static const char *waiting(void)
 {
-    return web()->rare->handoff_state != NULL ? handoff_state_text(web()->rare->handoff_state)
-                                              : NULL;
+    return web()->handoff_state != NULL ? handoff_state_text(web()->handoff_state) : NULL;
 }
 
 /* 'web' has a channel and runs on n1; n2 is there as well. */
@@ -108,7 +107,7 @@ START_TEST(a_child_that_ignores_a_move_stays_and_says_so)
     ck_state(RUNNING);
     ck_assert(!web()->want_down && web()->rare->handoff_index == 0 && web()->epoch == epoch);
     ck_assert_ptr_null(web()->rare->move_to);
-    ck_assert_ptr_nonnull(web()->rare->handoff_trouble);
+    ck_assert_ptr_nonnull(web()->rare->handoff_error);
     ck_assert_uint_eq(count_events("handoff_ignored"), 1);
 }
 END_TEST
@@ -289,7 +288,7 @@ START_TEST(trouble_with_a_delivery_is_told_once_and_keeps_the_state)
         ck_done(command);
     }
     ck_assert_str_eq(waiting(), "8");
-    ck_assert_str_eq(web()->rare->handoff_trouble, "it does not read");
+    ck_assert_str_eq(web()->rare->handoff_error, "it does not read");
     ck_assert_uint_eq(count_events("handoff_failed"), 1);
 }
 END_TEST
@@ -308,7 +307,7 @@ START_TEST(a_snapshot_keeps_the_question_and_the_state)
     g_autoptr(GByteArray) again = bytes_of(restored);
     ck_assert_uint_eq(again->len, bytes->len);
     ck_assert_mem_eq(again->data, bytes->data, bytes->len);
-    ck_assert_str_eq(handoff_state_text(state_child(restored, "web")->rare->handoff_state),
+    ck_assert_str_eq(handoff_state_text(state_child(restored, "web")->handoff_state),
                      "{\"deep\":[1,2]}");
     ck_assert_uint_eq(state_child(restored, "db")->rare->handoff_index,
                       state_child(state, "db")->rare->handoff_index);

@@ -95,14 +95,14 @@ START_TEST(the_older_one_is_told_and_its_state_goes_to_the_newer)
     apply_result_clear(&result);
     ck_assert_uint_eq(child_overlap_on(web(), "n1"), older);
     ck_done(conflict_answer(older, "{\"n\":3}", false));
-    ck_assert_uint_eq(web()->rare->overlap_count, 0);
+    ck_assert_uint_eq(web()->rare->n_overlaps, 0);
     ck_assert_uint_eq(web()->epoch, newer);
     ck_assert_str_eq(web()->node, "n2");
-    ck_assert_str_eq(handoff_state_text(web()->rare->handoff_state), "{\"n\":3}");
+    ck_assert_str_eq(handoff_state_text(web()->handoff_state), "{\"n\":3}");
     ck_assert(web()->rare->handoff_conflict);
     ck_assert_uint_eq(web()->wanted_index, state_revision(state)); /* n2 is told */
     ck_done(report_delivered(state, "web"));
-    ck_assert_ptr_null(web()->rare->handoff_state);
+    ck_assert_ptr_null(web()->handoff_state);
     result = return_with(older); /* its agent had not killed it yet */
     ck_assert_uint_eq(result.registered->n_conflict, 0);
     ck_assert_uint_eq(result.registered->n_kill, 1);
@@ -116,7 +116,7 @@ START_TEST(an_older_one_that_is_dead_conflicts_with_nobody)
     struct apply_result result = return_with(0);
     ck_assert_uint_eq(result.registered->n_conflict, 0);
     apply_result_clear(&result);
-    ck_assert_uint_eq(web()->rare->overlap_count, 0);
+    ck_assert_uint_eq(web()->rare->n_overlaps, 0);
     ck_assert(strstr(web()->reason, "'n1'") == NULL);
 }
 END_TEST
@@ -127,8 +127,8 @@ START_TEST(an_older_one_that_ends_before_it_was_told_conflicts_no_more)
     struct apply_result result = return_with(older);
     apply_result_clear(&result);
     ck_done(conflict_answer(older, NULL, true));
-    ck_assert_uint_eq(web()->rare->overlap_count, 0);
-    ck_assert_ptr_null(web()->rare->handoff_state);
+    ck_assert_uint_eq(web()->rare->n_overlaps, 0);
+    ck_assert_ptr_null(web()->handoff_state);
 }
 END_TEST
 
@@ -136,7 +136,7 @@ START_TEST(a_node_that_is_dead_for_sure_has_no_older_one)
 {
     begin();
     ck_done(node_change("n1", KIND(CONFIRM_DEAD)));
-    ck_assert_uint_eq(web()->rare->overlap_count, 0);
+    ck_assert_uint_eq(web()->rare->n_overlaps, 0);
 }
 END_TEST
 
@@ -148,7 +148,7 @@ START_TEST(a_child_that_is_stopped_meanwhile_is_killed_where_it_lives)
     ck_assert_uint_eq(result.registered->n_conflict, 0);
     ck_assert_uint_eq(result.registered->n_kill, 1);
     apply_result_clear(&result);
-    ck_assert_uint_eq(web()->rare->overlap_count, 0);
+    ck_assert_uint_eq(web()->rare->n_overlaps, 0);
 }
 END_TEST
 

@@ -14,12 +14,12 @@ static Brood__Command *random_conflict(GRand *random, const struct state *state,
         state, name, (Brood__HandoffAnswer__Kind)g_rand_int_range(random, 0, 4), "\"old\"");
     const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status = command->report->report->children[0];
-    if (child == NULL || child->rare->overlap_count == 0) return command;
-    const struct node_record *node = state_node(state, child->rare->overlaps[0].node);
+    if (child == NULL || child->rare->n_overlaps == 0) return command;
+    const struct node_record *node = state_node(state, child->rare->overlaps[0]->node);
     g_free(command->report->node);
-    command->report->node = g_strdup(child->rare->overlaps[0].node);
+    command->report->node = g_strdup(child->rare->overlaps[0]->node);
     command->report->report->session = node != NULL ? node->session : 0;
-    status->epoch = child->rare->overlaps[0].epoch;
+    status->epoch = child->rare->overlaps[0]->epoch;
     status->conflict = g_steal_pointer(&status->handoff);
     status->conflict->index = g_rand_boolean(random);
     return command;
@@ -35,7 +35,7 @@ static Brood__Command *random_artifact_command(GRand *random, const struct state
                                                const char *name)
 {
     const struct child_record *child = state_child(state, name);
-    if (child != NULL && child->rare->prefetch != NULL)
+    if (child != NULL && child->prefetch != NULL)
         return report_fetched(state, name, g_rand_boolean(random) ? "HTTP status 404" : NULL);
     g_autofree char *sum = random_sum(random);
     return g_rand_int_range(random, 0, 4) > 0 ? put_blob(sum, state_revision(state))

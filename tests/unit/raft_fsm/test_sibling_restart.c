@@ -49,13 +49,13 @@ static void end_with_node(Brood__Command *end)
     put_all();
     run_ordered("a", "n1");
     put_ordered("b"), done(assign(state, "b", "n1"));
-    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN_STARTS);
+    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN(STARTS));
     done(child_request("b", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
     done(end);
     ck_assert_ptr_null(state_child(state, "a")->node);
     ck_assert_ptr_null(state_child(state, "b")->node);
-    ck_assert_int_eq((int)state_child(state, "a")->rare->turn, TURN_STARTS);
-    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN_WAITS);
+    ck_assert_int_eq((int)state_child(state, "a")->rare->turn, TURN(STARTS));
+    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN(WAITS));
 }
 
 START_TEST(children_lost_with_one_node_wait_for_each_other)
@@ -76,12 +76,12 @@ START_TEST(an_update_of_what_waits_for_its_turn_leaves_it_its_reason)
     put_all();
     put_ordered("a"), done(assign(state, "a", "n1"));
     put_ordered("b");
-    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN_WAITS);
+    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN(WAITS));
     Brood__Command *command = put_child("b", "/bin/false");
     command->put_child->spec->supervisor = g_strdup("all");
     done(command);
     const struct child_record *child = state_child(state, "b");
-    ck_assert_int_eq((int)child->rare->turn, TURN_WAITS);
+    ck_assert_int_eq((int)child->rare->turn, TURN(WAITS));
     ck_assert_uint_eq(child->generation, 2);
     ck_assert(g_str_has_prefix(child->reason, "waits for its turn to start: "));
 }
@@ -105,7 +105,7 @@ START_TEST(what_could_start_later_waits_for_its_turn_when_it_ends_within_a_resta
     status->incarnation = 1;
     status->has_limit_reached = status->limit_reached = true;
     done(command);
-    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN_WAITS);
+    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN(WAITS));
     ck_assert(!state_child(state, "b")->want_down &&
               state_child(state, "b")->rare->given_up == NULL);
     command = report(state, "b", BROOD__CHILD_STATE__FAILED, true);
@@ -116,7 +116,7 @@ START_TEST(what_could_start_later_waits_for_its_turn_when_it_ends_within_a_resta
     status->failure = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     done(command);
     ck_assert_int_eq((int)state_child(state, "b")->state, BROOD__CHILD_STATE__PENDING);
-    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN_WAITS);
+    ck_assert_int_eq((int)state_child(state, "b")->rare->turn, TURN(WAITS));
 }
 END_TEST
 

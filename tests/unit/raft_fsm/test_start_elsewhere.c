@@ -183,8 +183,6 @@ START_TEST(a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force)
     status->limits_in_force[status->n_limits_in_force++] = g_strdup("memory:cgroup1");
     status->has_pid = true;
     status->pid = 4711;
-    status->tried_nodes = g_new0(char *, 1); /* no agent's business */
-    status->tried_nodes[status->n_tried_nodes++] = g_strdup("n9");
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
