@@ -2567,7 +2567,7 @@ components:
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "tried_nodes", "groups", "handoff", "handoff_reason", "reload"]
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "tried_nodes", "groups", "handoff", "handoff_reason", "reload"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
@@ -2596,6 +2596,7 @@ components:
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
         failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
+        no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
         handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
@@ -3007,7 +3008,7 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
-        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}}}}
+        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
     DeploymentList:
       type: object
       required: ["items", "next_cursor"]
@@ -3177,6 +3178,7 @@ components:
         ready: {"type": "boolean"}
         status_text: {"type": "string"}
         failure: {"type": "string"}
+        last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended"}
         ended: {"type": "boolean", "description": "All processes of this epoch are gone"}
         limit_reached: {"type": "boolean"}
         limits_in_force: {"type": "array", "items": {"type": "string"}}

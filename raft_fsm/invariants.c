@@ -25,6 +25,8 @@ const char *child_check_invariants(const struct child_record *child)
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child waits for artifacts that is not there, or is stopping";
+    if (child->no_node_fits && child->state != BROOD__CHILD_STATE__PENDING)
+        return "no node fits a child that is not pending";
     if (child->node == NULL) {
         if (child->want_down) return "a child is stopping nowhere";
         if (child->pid != 0) return "a child has a pid but no node";

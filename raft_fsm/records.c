@@ -385,6 +385,7 @@ void child_take_status(struct child_record *child, const Brood__ChildStatus *sta
     child->rare->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
     child->ready = status->ready;
     string_set(&child->rare->status_text, status->status_text);
+    string_set(&child->rare->last_failure, status->last_failure);
     child->rare->reloaded_index = status->reloaded_index;
     string_set(&child->rare->reload_error, status->reload_trouble);
     child->unkillable = status->unkillable;
@@ -404,6 +405,11 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
     child->prefetch = g_new(struct prefetch, 1);
     *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
                                          g_strdup(prefetch->error), prefetch->done};
+}
+
+bool child_is_unplaced(const struct child_record *child)
+{
+    return child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0';
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)
@@ -518,6 +524,12 @@ struct node_record *node_new(const char *name)
     node->eligible = true;
     node->registration = message_new(&brood__agent_registration__descriptor);
     return node;
+}
+
+void node_set_reason(struct node_record *node, const char *reason)
+{
+    string_set(&node->reason, reason);
+    node->claims_ignored = false;
 }
 
 static int compare_labels(const void *a, const void *b)

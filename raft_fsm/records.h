@@ -37,6 +37,7 @@ const char *child_check_invariants(const struct child_record *child);
 struct node_record *node_new(const char *name);
 struct node_record *node_copy(const struct node_record *node);
 void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration);
+void node_set_reason(struct node_record *node, const char *reason); /* clears claims_ignored */
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 
 struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec);

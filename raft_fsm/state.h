@@ -85,9 +85,10 @@ struct child_record {
     const char *reason; /* "" or a sentence */
     Brood__Desired desired;
     Brood__ChildState state;
-    bool removing; /* deleted; the record stays until its processes are gone */
-    bool ordered;  /* the state machine restarts it, not its agent */
-    bool has_run;  /* with this spec, so a start failure may be transient */
+    bool removing;     /* deleted; the record stays until its processes are gone */
+    bool ordered;      /* the state machine restarts it, not its agent */
+    bool has_run;      /* with this spec, so a start failure may be transient */
+    bool no_node_fits; /* it is pending because the scheduler has refused every node */
 
     /* The assignment. node == NULL: none. */
     bool want_down;
@@ -127,6 +128,8 @@ void child_unref(struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
+/* Whether it is pending for a known cause, and not just about to be placed. */
+bool child_is_unplaced(const struct child_record *child);
 /* The spec that its node is to run: the outgoing one during a prefetch. Borrowed. */
 struct spec *child_assigned_spec(const struct child_record *child);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
@@ -150,7 +153,8 @@ struct node_record {
     char *reason;
     bool eligible; /* may be given children */
     bool draining;
-    char *aside_reason; /* NULL, or why it is given no children for a while */
+    bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
+    char *aside_reason;  /* NULL, or why it is given no children for a while */
     uint64_t session;
     uint64_t create_index, modify_index;
 };

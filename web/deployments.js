@@ -113,7 +113,9 @@ export class DeploymentsView {
             .slice(0, in_progress_max);
     redraw(part('steps'), inProgress, () => inProgress.map(stepItem));
     const failing = one.detailed ? one.failing : [];
-    const shownBelow = failing.some((child) => one.reason.startsWith(`'${child.name}'`));
+    // The reason repeats that of a failing child; after a failed rollback it says more.
+    const shownBelow =
+        one.state !== 'failed' && failing.some((child) => one.reason.endsWith(child.reason));
     setText(part('reason'), shownBelow ? '' : one.reason);
     redraw(part('failing'), failing, () => failing.map(failingItem));
     return card;

@@ -88,7 +88,7 @@ export class LogView {
     } catch (error) {
       if (abort.signal.aborted) return;
       setText(this.#status,
-          error.message === 'Failed to fetch' ? 'This server cannot be reached' : error.message);
+          error instanceof TypeError ? 'This server cannot be reached' : error.message);
     }
     if (!this.#closed && !abort.signal.aborted)
       this.#timer = setTimeout(() => this.#open(), retry_ms);

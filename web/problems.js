@@ -198,7 +198,7 @@ function childAction(child, drained) {
     case 'starting':
       return {kind: 'logs', child: name, label: 'Read its log'};
     case 'pending':
-      return drained && /drain|eligible/.test(child.reason)
+      return drained && child.no_node_fits
           ? {kind: 'undrain', node: drained.name, label: `Undrain ${drained.name}`}
           : {kind: 'open', child: name, label: 'Read its spec'};
     case 'unknown':

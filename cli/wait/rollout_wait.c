@@ -227,7 +227,7 @@ static int time_out(struct api *api, const char *id, const cJSON *deployment)
     cJSON_ArrayForEach(child, json_member(deployment, "children"))
     {
         if (!is_under_way(child)) continue;
-        unplaced += g_str_has_prefix(json_string_or_empty(child, "reason"), "pending: ") != 0;
+        unplaced += json_true(child, "unplaced");
         if (under_way++ >= NAMED_MAX) continue;
         const char *name = json_string_or_empty(child, "name");
         g_autofree char *line = describe(name, "", child);

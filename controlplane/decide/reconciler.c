@@ -211,19 +211,18 @@ static bool is_held_back(const struct reconciler *reconciler, const struct child
             child->failure == BROOD__CHILD_STATUS__FAILURE__LOST);
 }
 
-static const struct node_record *choose(struct round *round, const struct child_record *child,
-                                        char *reason, size_t reason_size)
+/* False, with a reason, if the child has to wait whether or not a node fits. */
+static bool may_place(const struct round *round, const struct child_record *child, char *reason,
+                      size_t reason_size)
 {
     if (is_held_back(round->reconciler, child)) {
         g_strlcpy(reason,
                   "more than half of the nodes are lost: nothing is moved until they return, for "
                   "a minute at most",
                   reason_size);
-        return NULL;
+        return false;
     }
-    if (!state_may_place(round->state, child, reason, reason_size)) return NULL;
-    if (round->scheduler == NULL) round->scheduler = scheduler_new(round->state);
-    return scheduler_choose(round->scheduler, child, reason, reason_size);
+    return state_may_place(round->state, child, reason, reason_size);
 }
 
 static void decide_placement(struct round *round, const struct child_record *child)
@@ -238,7 +237,10 @@ static void decide_placement(struct round *round, const struct child_record *chi
         set_due(round->reconciler, child->name, child->rare->not_before_ms);
         return;
     }
-    const struct node_record *node = choose(round, child, reason, sizeof reason);
+    bool allowed = may_place(round, child, reason, sizeof reason);
+    if (allowed && round->scheduler == NULL) round->scheduler = scheduler_new(round->state);
+    const struct node_record *node =
+        allowed ? scheduler_choose(round->scheduler, child, reason, sizeof reason) : NULL;
     if (node == NULL) {
         g_hash_table_add(round->reconciler->unplaced, child_ref(child));
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
@@ -254,6 +256,7 @@ static void decide_placement(struct round *round, const struct child_record *chi
         g_ptr_array_add(round->assign, item);
     } else {
         item->reason = g_strdup(reason);
+        MESSAGE_SET(item, no_node_fits, allowed);
         g_hash_table_replace(round->reconciler->reasons, item->name, item);
     }
 }

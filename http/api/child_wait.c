@@ -84,8 +84,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
     bool over = child->state == BROOD__CHILD_STATE__STOPPED ||
                 child->state == BROOD__CHILD_STATE__COMPLETED ||
                 child->state == BROOD__CHILD_STATE__FAILED;
-    bool unplaced = child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0';
-    enum verdict meanwhile = unplaced ? VERDICT_UNPLACED : VERDICT_NOT_YET;
+    enum verdict meanwhile = child_is_unplaced(child) ? VERDICT_UNPLACED : VERDICT_NOT_YET;
 
     switch (until) {
     case CHILD_WAIT_RUNNING:

@@ -30,15 +30,17 @@ static Brood__Deployment *summary_of(const struct deployment *deployment)
     return message;
 }
 
-/* For g_free. */
-static char *reason_of(const struct state *state, const struct step *step)
+/* Sets `reason` and `unplaced`. */
+static void explain_step(const struct state *state, const struct step *step,
+                         Brood__DeploymentStep *shown)
 {
     const Brood__FailingChild *failure = step->state == STEP(FAILED) ? step_failure(step) : NULL;
-    if (failure != NULL) return g_strdup(failure->reason);
     g_autofree char *name = step_subject(step);
-    const struct child_record *child = state_child(state, name);
     bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->deployment);
-    return is_live && child != NULL ? child_condition(child) : g_strdup("");
+    const struct child_record *child = is_live ? state_child(state, name) : NULL;
+    shown->reason =
+        child != NULL ? child_condition(child) : g_strdup(failure != NULL ? failure->reason : "");
+    MESSAGE_SET(shown, unplaced, child != NULL && child_is_unplaced(child));
 }
 
 static Brood__Deployment *message_of(const struct state *state, const struct deployment *deployment)
@@ -51,7 +53,7 @@ static Brood__Deployment *message_of(const struct state *state, const struct dep
         Brood__DeploymentStep *shown = message->children[i] =
             message_new(&brood__deployment_step__descriptor);
         shown->name = g_strdup(step->name);
-        shown->reason = reason_of(state, step);
+        explain_step(state, step, shown);
         MESSAGE_SET(shown, action, step->action);
         MESSAGE_SET(shown, state, step->state);
         if (step->generation != 0) MESSAGE_SET(shown, generation, step->generation);

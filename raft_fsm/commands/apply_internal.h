@@ -193,8 +193,9 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
 void apply_node_change(struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result);
 
-/* Calls child_settle for each child of the node, and stores those that change. */
-void node_settle_children(struct state *state, const char *node);
+/* Calls child_settle for each child of the node, and stores those whose state changes. If the node
+ * is `newly_lost`, it stores all: those that were unknown have another reason now. */
+void node_settle_children(struct state *state, const char *node, bool newly_lost);
 
 /* ---- era.c: see era.h */
 void apply_begin_era(struct state *state, const Brood__BeginEra *command,

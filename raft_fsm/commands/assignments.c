@@ -30,6 +30,7 @@ void child_give_up(const struct state *state, struct child_record *next, const c
 {
     g_assert(next->node == NULL);
     next->state = BROOD__CHILD_STATE__FAILED;
+    next->no_node_fits = false;
     next->rare->ended_at_ms = state->at_ms;
     /* A temporary child runs once, and its record expires. */
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
@@ -232,6 +233,7 @@ static void release_stopped(struct child_record *next, const Brood__ChildStatus 
                                     : BROOD__CHILD_STATUS__FAILURE__NONE;
     shared_string_set(&next->reason, reason);
     string_set(&next->rare->given_up, NULL);
+    next->rare->stopped_by_supervisor = false;
 }
 
 /* A copy of the record without its assignment. The caller sets its state. */
@@ -253,12 +255,14 @@ static struct child_record *without_node(struct state *state, const struct child
     shared_string_set(&next->previous_node, child->node);
     shared_string_set(&next->node, NULL);
     string_set(&next->rare->misplaced, NULL);
+    next->rare->misplaced_by = 0;
     next->want_down = next->held = false;
     next->rare->stop_within_ms = -1;
     next->pid = 0;
     next->ready = next->unkillable = false;
     STRINGS_CLEAR(next->rare, limits_in_force);
     string_set(&next->rare->status_text, NULL);
+    string_set(&next->rare->last_failure, NULL);
     next->rare->restart_at_ms = 0;
     next->rare->signal_index = 0;
     string_set(&next->rare->signal, NULL);
@@ -383,6 +387,7 @@ static bool says_nothing_new(const struct child_record *child, const Brood__Chil
            g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
            (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
            g_strcmp0(child->rare->status_text, status->status_text) == 0 &&
+           g_strcmp0(child->rare->last_failure, status->last_failure) == 0 &&
            same_ports(child, status);
 }
 
@@ -431,7 +436,7 @@ static void node_leaves(struct state *state, const char *name)
 {
     struct node_record *next = node_copy(state_node(state, name));
     next->state = BROOD__NODE_STATE__NODE_LEFT; /* an operator's drain stays in force */
-    string_set(&next->reason, "its agent was stopped");
+    node_set_reason(next, "its agent was stopped");
     state_store_node(state, next, "state");
     rebalance_on_leave(state);
     overlaps_end(state, name, NULL, 0);
@@ -466,6 +471,7 @@ static void assign(struct state *state, const struct child_record *child,
     next->restarts = child_restarts(child);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
     shared_string_set(&next->node, item->node);
+    next->no_node_fits = false;
     next->epoch = state->revision;
     next->wanted_index = state->revision;
     next->assigned_generation = next->generation;
@@ -512,6 +518,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             struct child_record *next = child_copy(child);
             next->state = BROOD__CHILD_STATE__PENDING;
             shared_string_set(&next->reason, item->reason != NULL ? item->reason : "");
+            next->no_node_fits = item->no_node_fits;
             state_store_child(state, next, "state");
             result->changed = true;
         }

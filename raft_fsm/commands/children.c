@@ -67,6 +67,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
 static void child_set_idle(struct child_record *next, Brood__ChildState idle)
 {
     next->state = idle;
+    next->no_node_fits = false;
     shared_string_set(&next->reason, "");
     next->rare->not_before_ms = 0;
     next->rare->restart_at_ms = 0;
@@ -249,6 +250,7 @@ static void child_update(struct state *state, const struct child_record *old,
     begin_generation(state, next, history_extend(old, spec));
     if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
         next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
+        next->rare->stopped_by_supervisor = false;
         next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
     }
     if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&

@@ -23,10 +23,10 @@ static void await_node(struct state *state, const struct node_record *node)
     string_set(&next->registration->instance, NULL); /* the agent may have restarted since */
     if (was_alive) {
         next->state = BROOD__NODE_STATE__NODE_SILENT;
-        string_set(&next->reason, "its agent has not registered since the cluster was recovered");
+        node_set_reason(next, "its agent has not registered since the cluster was recovered");
     }
     state_store_node(state, next, was_alive ? "state" : NULL);
-    if (was_alive) node_settle_children(state, node->name);
+    if (was_alive) node_settle_children(state, node->name, false);
 }
 
 /* The other servers are lost, or belong to the cluster that the copy came from. */

@@ -2,6 +2,7 @@
  * other children have changed. They keep running, since a mistyped label must not stop anything,
  * and their reason names the command that moves them. A change to the child's own spec does move
  * it: see spec_change.c. */
+#include "base/hash.h"
 #include "raft_fsm/commands/apply_internal.h"
 
 #include "model/arena.h"
@@ -51,11 +52,14 @@ static const char *find_neighbour(const struct state *state, const struct child_
     return NULL;
 }
 
-/* For g_free. NULL if the node is allowed, or the child is already leaving. */
-static char *misplaced_reason(const struct state *state, const struct child_record *child)
+/* For g_free. NULL if the node is allowed, or the child is already leaving. `*cause` is a hash of
+ * the facts that the text states, or 0 without one. */
+static char *misplaced_reason(const struct state *state, const struct child_record *child,
+                              uint64_t *cause)
 {
     struct arena arena;
     char *reason = NULL;
+    *cause = 0;
     if (!child->spec->constrained || child->rare->handoff_index != 0) return NULL;
     arena_begin(&arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
@@ -64,9 +68,13 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
         unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
     if (unmet != NULL || entry != NULL) {
         g_autofree char *why = place_refusal_text(child->node, unmet, entry);
-        reason = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY
-                     ? g_strdup_printf("%s; it is temporary, and stays", why)
-                     : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
+        bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+        const uint8_t kind[] = {unmet != NULL, stays};
+        *cause =
+            hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), unmet != NULL ? unmet : entry) |
+            1;
+        reason = stays ? g_strdup_printf("%s; it is temporary, and stays", why)
+                       : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
     }
     arena_end(&arena);
     return reason;
@@ -97,10 +105,12 @@ static void review_node(struct state *state, const char *node, enum place_change
     state_each_assigned(state, node, 0, collect, &concerned);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
-        g_autofree char *reason = misplaced_reason(state, child);
-        if (g_strcmp0(reason, child->rare->misplaced) == 0) continue;
+        uint64_t cause;
+        g_autofree char *reason = misplaced_reason(state, child, &cause);
+        if (cause == child->rare->misplaced_by) continue;
         struct child_record *next = child_copy(child);
         string_set(&next->rare->misplaced, reason);
+        next->rare->misplaced_by = cause;
         child_settle(state, next);
         state_store_child(state, next, "state");
     }

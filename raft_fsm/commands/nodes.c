@@ -6,15 +6,14 @@
 
 #define REASON_CLAIMS "its agent asks for other labels or another weight: see 'brood nodes set'"
 
-void node_settle_children(struct state *state, const char *node)
+void node_settle_children(struct state *state, const char *node, bool newly_lost)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         struct child_record *next = child_copy(child);
         child_settle(state, next);
-        if (next->state == child->state && strcmp(next->reason, child->reason) == 0)
-            child_unref(next);
+        if (next->state == child->state && !newly_lost) child_unref(next);
         else state_store_child(state, next, "state");
     }
 }
@@ -146,7 +145,7 @@ static void note_unkillable(struct state *state, const Brood__RegisterNode *comm
         g_autofree char *reason =
             g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
                             live->name, live->epoch);
-        string_set(&next->reason, reason);
+        node_set_reason(next, reason);
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", next->name,
                         BROOD__NODE_STATE__NODE_READY, -1, reason);
     }
@@ -170,7 +169,8 @@ static void undo_claims(struct state *state, const struct node_record *old,
     if (same) return;
     node_set_labels(next, granted->labels, granted->n_labels);
     next->registration->weight = granted->weight;
-    string_set(&next->reason, REASON_CLAIMS);
+    node_set_reason(next, REASON_CLAIMS);
+    next->claims_ignored = true;
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "claims_ignored", next->name,
                     BROOD__NODE_STATE__NODE_READY, -1, REASON_CLAIMS);
 }
@@ -211,7 +211,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (joins) string_set(&next->aside_reason, NULL);
     node_take_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
-    string_set(&next->reason, "");
+    node_set_reason(next, "");
     if (distrusted) undo_claims(state, old, next);
     note_unkillable(state, command, next);
     next->session = state->revision;
@@ -227,7 +227,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     else if (awaited) era_take_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
-    node_settle_children(state, command->name);
+    node_settle_children(state, command->name, false);
     if (downgraded) stop_newer_children(state, command->name);
     result->node = node_ref(state_node(state, command->name));
     result->registered = registration_answer(state, command);
@@ -290,11 +290,12 @@ static void node_drain(struct state *state, const Brood__NodeChange *command,
 static void node_set_state(struct state *state, struct node_record *next, Brood__NodeState to,
                            const char *reason)
 {
+    bool newly_lost = to == BROOD__NODE_STATE__NODE_LOST && next->state != to;
     next->state = to;
-    string_set(&next->reason, reason);
+    node_set_reason(next, reason);
     state_store_node(state, next, "state");
     if (to == BROOD__NODE_STATE__NODE_LOST) rebalance_on_leave(state);
-    node_settle_children(state, next->name);
+    node_settle_children(state, next->name, newly_lost);
 }
 
 /* This overrides the lease and the policy `hold`, so the event records who confirmed it. */
@@ -320,7 +321,7 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
     if (patch != NULL && patch->has_weight)
         MESSAGE_SET(next->registration, weight, CLAMP(patch->weight, 1, LIMIT_NODE_WEIGHT));
-    if (strcmp(next->reason, REASON_CLAIMS) == 0) string_set(&next->reason, "");
+    if (next->claims_ignored) node_set_reason(next, "");
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
         string_set(&next->aside_reason, NULL); /* the operator has decided */

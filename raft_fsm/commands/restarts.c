@@ -15,6 +15,7 @@ void child_reset_restarts(struct state *state, struct child_record *next)
     next->rare->streak = 0;
     next->rare->exhausted = 0;
     string_set(&next->rare->given_up, NULL);
+    next->rare->stopped_by_supervisor = false;
     if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
     struct supervisor_record *cleared = supervisor_copy(supervisor);
     g_clear_pointer(&cleared->window, message_free);
@@ -158,6 +159,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
                                   supervisor->spec->max_restarts, supervisor->spec->max_seconds,
                                   last);
         string_set(&next->rare->given_up, reason);
+        next->rare->stopped_by_supervisor = all;
         g_clear_pointer(window, message_free);
     }
     if (counting != NULL) state_store_supervision(state, counting, NULL, NULL);
@@ -169,6 +171,7 @@ static void stop_one(struct state *state, const struct child_record *child, cons
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->rare->ended_at_ms != 0) return;
     struct child_record *next = child_copy(child);
+    next->rare->stopped_by_supervisor = true;
     if (child->node == NULL) {
         child_give_up(state, next, reason);
         next->rare->turn = TURN(NONE);

@@ -36,6 +36,7 @@ static void wait_for_turn(struct state *state, const struct child_record *child,
     }
     g_autofree char *reason = g_strdup_printf("waits for its turn to start: %s", why);
     next->state = BROOD__CHILD_STATE__PENDING;
+    next->no_node_fits = false;
     next->rare->not_before_ms = next->rare->restart_at_ms = 0;
     shared_string_set(&next->reason, reason);
     state_store_child(state, next, "state");

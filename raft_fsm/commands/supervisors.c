@@ -69,7 +69,10 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
         struct child_record *next = child_copy(g_ptr_array_index(children, i));
         next->ordered = ordered;
         bool waited = !ordered && next->rare->turn != TURN(NONE) && next->node == NULL;
-        if (waited) shared_string_set(&next->reason, "");
+        if (waited) {
+            shared_string_set(&next->reason, "");
+            next->no_node_fits = false;
+        }
         if (!ordered) next->rare->turn = TURN(NONE);
         if (next->node != NULL) next->wanted_index = state->revision;
         state_store_child(state, next, waited || next->node != NULL ? "strategy" : NULL);

@@ -51,7 +51,7 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.digest = deployment->digest;
     message.progress_index = deployment->progress_index;
     message.gradual = deployment->gradual;
-    message.blocked = deployment->blocked;
+    message.blocked_by = deployment->blocked_by;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
     record.deployment = &message;
@@ -104,7 +104,7 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
     deployment->digest = message->digest;
     deployment->progress_index = message->progress_index;
     deployment->gradual = message->gradual;
-    deployment->blocked = message->blocked;
+    deployment->blocked_by = message->blocked_by;
     for (size_t i = 0; i < message->n_steps; i++) {
         if (restore_step(state, deployment, message->steps[i])) continue;
         deployment_unref(deployment);

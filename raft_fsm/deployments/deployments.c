@@ -49,7 +49,7 @@ static struct deployment *deployment_copy(const struct deployment *old)
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
     copy->gradual = old->gradual;
-    copy->blocked = old->blocked;
+    copy->blocked_by = old->blocked_by;
     return copy;
 }
 
@@ -207,7 +207,7 @@ static void add_to_indexes(struct state *state, struct deployment *deployment)
         return;
     }
     g_tree_insert(store->active, deployment, deployment);
-    if (deployment->blocked) g_tree_insert(store->blocked, deployment, deployment);
+    if (deployment->blocked_by != 0) g_tree_insert(store->blocked, deployment, deployment);
     store->gradual += deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, 1);
     for (size_t i = 0; i < deployment->step_count; i++)
@@ -297,7 +297,7 @@ void deployment_enter(struct state *state, struct deployment *deployment,
     remove_from_indexes(state, deployment);
     head->state = next;
     string_set(&head->reason, reason);
-    deployment->blocked = false;
+    deployment->blocked_by = 0;
     deployment->progress_index = state->revision;
     if (!deployment_is_active(deployment)) {
         MESSAGE_SET(head, ended_at, state->at_ms);
@@ -311,10 +311,10 @@ void deployment_enter(struct state *state, struct deployment *deployment,
                             : json_enum_name(&brood__deployment__state__descriptor, (int)next));
 }
 
-void deployment_set_blocked(struct state *state, struct deployment *deployment, bool blocked)
+void deployment_set_blocked(struct state *state, struct deployment *deployment, uint64_t blocked_by)
 {
-    deployment->blocked = blocked;
-    if (blocked) g_tree_insert(state->deployments->blocked, deployment, deployment);
+    deployment->blocked_by = blocked_by;
+    if (blocked_by != 0) g_tree_insert(state->deployments->blocked, deployment, deployment);
     else g_tree_remove(state->deployments->blocked, deployment);
 }
 

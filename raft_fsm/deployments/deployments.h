@@ -48,8 +48,10 @@ struct deployment {
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
     uint64_t digest;                          /* of its manifest */
     uint64_t progress_index;                  /* from when its deadline counts */
+    /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
+     * a hash of the facts behind that text. */
+    uint64_t blocked_by;
     bool gradual; /* the manifest has `update`, `after` or `start_first` */
-    bool blocked; /* a step waits for a child that may have no step; head->reason says which */
     bool changed; /* visibly, in the command under way */
 };
 

@@ -42,7 +42,8 @@ void deployment_announce(struct state *state, struct deployment *deployment, con
 /* Changes state and reason, with an event named after the state. */
 void deployment_enter(struct state *state, struct deployment *deployment,
                       Brood__Deployment__State next, const char *reason);
-void deployment_set_blocked(struct state *state, struct deployment *deployment, bool blocked);
+void deployment_set_blocked(struct state *state, struct deployment *deployment,
+                            uint64_t blocked_by);
 /* Forgets the ended ones that exceed the limits. */
 void deployments_trim(struct state *state);
 

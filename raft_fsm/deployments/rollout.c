@@ -98,18 +98,17 @@ static void step_pass(struct state *state, struct step *step)
 
 /* ------------------------------------------------------------------ judging */
 
-/* How it ended. While it starts again, its agent says that in brackets; once it runs, only its last
- * exit does. For g_free. */
+/* How it ended. While it starts again, its agent reports that; once it runs, only its last exit
+ * is known. For g_free. */
 static char *failure_of(const struct child_record *child)
 {
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return g_strdup("it was stopped on request before it had passed");
     if (child_has_quit(child))
         return g_strdup("it has exited with success, but is expected to serve");
-    const char *bracket = strchr(child->reason, '(');
-    if (child->state == BROOD__CHILD_STATE__STARTING && bracket != NULL &&
-        g_str_has_suffix(bracket, ")"))
-        return g_strndup(bracket + 1, strlen(bracket) - 2);
+    if (child->state == BROOD__CHILD_STATE__STARTING && child->rare->last_failure != NULL &&
+        child->prefetch == NULL)
+        return g_strdup(child->rare->last_failure);
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
         child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
@@ -205,14 +204,12 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
         const struct supervisor_record *supervisor =
             state_supervisor(state, step->target->supervisor);
         if (supervisor == NULL || supervisor->reason[0] == '\0') continue;
-        g_autofree char *reason = g_strdup(supervisor->reason); /* the first start clears it */
         g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
         for (guint j = 0; j < children->len; j++) {
             const struct child_record *child = children->pdata[j];
-            const char *why = child->rare->given_up != NULL ? child->rare->given_up : child->reason;
             if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                 child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
-                g_str_has_prefix(why, reason))
+                child->rare->stopped_by_supervisor)
                 ask_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
         }
     }
@@ -277,12 +274,12 @@ static void stop_if_fetched(struct state *state, struct pacer *pacer, const stru
     state_store_child(state, next, "state");
 }
 
-static void note_block(struct state *state, struct deployment *deployment, const char *reason)
+static void note_block(struct state *state, struct deployment *deployment,
+                       const struct pacer *pacer)
 {
-    Brood__Deployment *head = deployment->head;
-    if (reason == NULL ? !deployment->blocked : strcmp(head->reason, reason) == 0) return;
-    deployment_set_blocked(state, deployment, reason != NULL);
-    string_set(&head->reason, reason != NULL ? reason : "");
+    if (pacer->blocked_by == deployment->blocked_by) return;
+    deployment_set_blocked(state, deployment, pacer->blocked_by);
+    string_set(&deployment->head->reason, pacer->reason != NULL ? pacer->reason : "");
     deployment->changed = true;
 }
 
@@ -305,7 +302,7 @@ static void begin_steps(struct state *state, struct deployment *deployment)
             else if (answer == PACER_NEVER) step_skip(state, step);
         }
     }
-    note_block(state, deployment, pacer.reason);
+    note_block(state, deployment, &pacer);
     pacer_close(&pacer);
 }
 

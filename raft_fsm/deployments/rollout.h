@@ -62,12 +62,13 @@ bool step_is_job(const struct step *step);
 struct pacer {
     const struct state *state;
     const struct deployment *deployment;
-    size_t busy;        /* steps that count for max_parallel */
-    size_t open;        /* steps that have not ended, other than deletions */
-    bool moving;        /* some step has begun and not ended */
-    bool failed;        /* some step has */
-    GHashTable *missed; /* group or stem → its members that are missed; a cache */
-    char *reason;       /* why the first blocked step waits; NULL: none is blocked */
+    size_t busy;         /* steps that count for max_parallel */
+    size_t open;         /* steps that have not ended, other than deletions */
+    bool moving;         /* some step has begun and not ended */
+    bool failed;         /* some step has */
+    GHashTable *missed;  /* group or stem → its members that are missed; a cache */
+    char *reason;        /* why the first blocked step waits; NULL: none is blocked */
+    uint64_t blocked_by; /* the same as a hash: see struct deployment */
 };
 enum pacer_answer { PACER_GO, PACER_WAIT, PACER_NEVER };
 void pacer_open(struct pacer *pacer, const struct state *state,

@@ -1,6 +1,7 @@
 /* rollout_pacer.c — when a waiting step may begin: after those that it names, within max_parallel,
  * and only while the child's peers are ready. Its peers are the other replicas of its name and the
  * members of its groups. */
+#include "base/hash.h"
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/manifest/manifest.h"
@@ -32,11 +33,19 @@ void pacer_close(struct pacer *pacer)
     g_free(pacer->reason);
 }
 
+enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_GONE, UNTIL_HEARD };
+
 static enum pacer_answer block(struct pacer *pacer, const struct step *step, const char *other,
-                               const char *until)
+                               enum until until)
 {
-    if (pacer->reason == NULL)
-        pacer->reason = g_strdup_printf("'%s' waits until '%s' %s", step->name, other, until);
+    static const char *const texts[] = {[UNTIL_READY] = "is ready",
+                                        [UNTIL_COMPLETED] = "has completed",
+                                        [UNTIL_GONE] = "is gone",
+                                        [UNTIL_HEARD] = "is heard again or lost"};
+    if (pacer->reason != NULL) return PACER_WAIT;
+    pacer->reason = g_strdup_printf("'%s' waits until '%s' %s", step->name, other, texts[until]);
+    uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
+    pacer->blocked_by = hash_string(hash, other) | 1;
     return PACER_WAIT;
 }
 
@@ -60,7 +69,7 @@ static enum pacer_answer ask_predecessor(struct pacer *pacer, const struct step 
     bool met = child == NULL ? completed
                              : child->state == BROOD__CHILD_STATE__COMPLETED ||
                                    (!completed && child_is_up(child));
-    return met ? PACER_GO : block(pacer, step, name, completed ? "has completed" : "is ready");
+    return met ? PACER_GO : block(pacer, step, name, completed ? UNTIL_COMPLETED : UNTIL_READY);
 }
 
 static enum pacer_answer ask_predecessors(struct pacer *pacer, const struct step *step)
@@ -156,7 +165,7 @@ static enum pacer_answer ask_peers(struct pacer *pacer, const struct step *step,
     for (guint i = 0; i < sets->len; i++) {
         const struct missed *missed = sets->pdata[i];
         if (missed->count >= pacer->deployment->head->update->max_parallel)
-            return block(pacer, step, missed->name, "is ready");
+            return block(pacer, step, missed->name, UNTIL_READY);
     }
     for (guint i = 0; i < sets->len; i++)
         add_missed(sets->pdata[i], child->name);
@@ -181,9 +190,9 @@ static enum pacer_answer ask_stand_in(struct pacer *pacer, const struct step *st
     g_autofree char *name = step_stand_in(step);
     const struct child_record *other = state_child(pacer->state, name);
     if (step->stand_in == STAND_IN_SERVES)
-        return child_is_up(other) ? PACER_GO : block(pacer, step, name, "is ready");
+        return child_is_up(other) ? PACER_GO : block(pacer, step, name, UNTIL_READY);
     bool taken = other != NULL || state_step(pacer->state, name) != NULL;
-    return taken && step_needs_stand_in(step, child) ? block(pacer, step, name, "is gone")
+    return taken && step_needs_stand_in(step, child) ? block(pacer, step, name, UNTIL_GONE)
                                                      : PACER_GO;
 }
 
@@ -194,7 +203,7 @@ enum pacer_answer pacer_ask_to_stop(struct pacer *pacer, const struct step *step
 {
     uint32_t max_parallel = pacer->deployment->head->update->max_parallel;
     if (max_parallel > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) /* it may be serving */
-        return block(pacer, step, child->node, "is heard again or lost");
+        return block(pacer, step, child->node, UNTIL_HEARD);
     if (!child_serves(child)) return PACER_GO;
     enum pacer_answer answer = ask_stand_in(pacer, step, child);
     return answer == PACER_GO && max_parallel > 0 ? ask_peers(pacer, step, child) : answer;
@@ -212,7 +221,7 @@ enum pacer_answer pacer_ask(struct pacer *pacer, const struct step *step)
     const struct child_record *child = state_child(pacer->state, step->name);
     bool repairs = head->rolling_back && !child_is_up(child);
     if (needs_turn && full && !repairs) return PACER_WAIT;
-    if (child != NULL && child->removing) return block(pacer, step, child->name, "is gone");
+    if (child != NULL && child->removing) return block(pacer, step, child->name, UNTIL_GONE);
     enum pacer_answer answer = ask_predecessors(pacer, step);
     if (answer == PACER_GO && step->disrupts && child != NULL &&
         !spec_equal(child_assigned_spec(child), step->target))

@@ -302,6 +302,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     MESSAGE_SET(&message, modify_index, node->modify_index);
     MESSAGE_SET(&message, wanted_index, kept->wanted_index);
     MESSAGE_SET(&message, report_sequence, kept->report_sequence);
+    if (node->claims_ignored) MESSAGE_SET(&message, claims_ignored, true);
     message.aside_reason = node->aside_reason;
     message.agent_labels = node->agent_labels;
     message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
@@ -365,6 +366,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     MESSAGE_SET(message, has_run, child->has_run);
     if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
     if (child->place != 0) MESSAGE_SET(message, place, child->place);
+    if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
     message->rare = child->rare;
     if (child->handoff_state != NULL)
         message->handoff_state = (char *)handoff_state_text(child->handoff_state);

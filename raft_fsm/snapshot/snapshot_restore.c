@@ -98,6 +98,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     string_set(&node->reason, message->reason != NULL ? message->reason : "");
     node->eligible = message->eligible;
     node->draining = message->draining;
+    node->claims_ignored = message->claims_ignored;
     string_set(&node->aside_reason, message->aside_reason);
     string_set(&node->agent_labels, message->agent_labels);
     node->session = message->session;
@@ -136,6 +137,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->want_down = message->want_down;
     child->held = message->held;
     child->ordered = message->ordered;
+    child->no_node_fits = message->no_node_fits;
     child->place = message->place;
     restore_lineage(&child->lineage, message->lineage);
     child->wanted_index = message->wanted_index;

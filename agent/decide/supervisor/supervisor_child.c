@@ -389,6 +389,7 @@ static void show_nothing(struct child *child)
     status->has_ready = TRUE;
     status->ready = FALSE;
     status->has_restart_at = FALSE;
+    g_clear_pointer(&status->last_failure, g_free);
     show_failure(child, BROOD__CHILD_STATUS__FAILURE__NONE);
     status->has_ended = status->ended = FALSE;
     status->has_unkillable = status->unkillable = FALSE;
@@ -450,6 +451,7 @@ static void show_starting(struct child *child)
         how = "being prepared: directories, sandbox, before_start commands";
     g_autofree char *reason =
         child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
+    status->last_failure = g_strdup(child->why);
     set_reason(child, reason);
 }
 

@@ -150,7 +150,10 @@ Brood__Command *assign(const struct state *state, const char *name, const char *
     item->node = g_strdup(node);
     item->has_session = record != NULL;
     item->session = record != NULL ? record->session : 0;
-    if (node == NULL) item->reason = g_strdup("no node fits");
+    if (node == NULL) {
+        item->reason = g_strdup("no node fits");
+        MESSAGE_SET(item, no_node_fits, true);
+    }
     command->assign = g_new(Brood__Assign, 1);
     brood__assign__init(command->assign);
     command->assign->n_items = 1;

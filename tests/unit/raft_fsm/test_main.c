@@ -22,6 +22,7 @@ int main(void)
     srunner_add_suite(runner, suite_manifest());
     srunner_add_suite(runner, suite_rollout());
     srunner_add_suite(runner, suite_supervisors());
+    srunner_add_suite(runner, suite_wording());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);
