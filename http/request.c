@@ -630,8 +630,8 @@ void request_write(struct request *request, Brood__Command *command, write_done 
                                ? g_strconcat(caller.token, "/", request->idempotency_key, NULL)
                                : g_strdup(request->idempotency_key);
     command->idempotency_key = key;
-    command->has_taken_revision = request->idempotency_key != NULL;
-    command->taken_revision = request->taken_revision;
+    command->has_received_revision = request->idempotency_key != NULL;
+    command->received_revision = request->taken_revision;
     seal_secrets(request, command);
     if (request->dry_run) {
         try_write(request, command);

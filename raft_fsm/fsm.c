@@ -69,7 +69,7 @@ static void apply_kind(struct state *state, const Brood__Command *command,
 static uint64_t command_digest(const Brood__Command *command)
 {
     Brood__Command bare = *command;
-    bare.has_at_ms = bare.has_taken_revision = false;
+    bare.has_at_ms = bare.has_received_revision = false;
     bare.caller = NULL;
     size_t size;
     g_autofree uint8_t *packed = message_pack(&bare.base, &size);
@@ -77,12 +77,12 @@ static uint64_t command_digest(const Brood__Command *command)
 }
 
 /* A paused server or a partition can deliver a request long after the client has retried it
- * elsewhere, and perhaps undone it. That retry came after `taken_revision`. So an unknown key is
+ * elsewhere, and perhaps undone it. That retry came after `received_revision`. So an unknown key is
  * certainly new only if no key used since then has been evicted. */
 static bool comes_in_time(const struct state *state, const Brood__Command *command,
                           struct fault *fault)
 {
-    if (!command->has_taken_revision || command->taken_revision >= state->forgotten_revision)
+    if (!command->has_received_revision || command->received_revision >= state->forgotten_revision)
         return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
                      "this request did nothing: it was held up between two servers for so long "

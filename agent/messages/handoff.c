@@ -94,10 +94,10 @@ static char *outcome_sentence(const struct handoff_request *request, enum channe
 
 static const char *const answers[] = {"restart", "resume", "ignore", NULL};
 
-static void feed_answer(struct handoff_request *request, Brood__HandoffAnswer__Kind kind,
+static void feed_answer(struct handoff_request *request, Brood__HandoffResponse__Kind kind,
                         char *state, char *reason)
 {
-    Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
+    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
     answer.index = request->index;
     answer.kind = kind;
     answer.state = state;
@@ -119,20 +119,20 @@ static void feed_answer(struct handoff_request *request, Brood__HandoffAnswer__K
 static void answer_nothing(struct handoff_request *request, enum channel_outcome outcome)
 {
     g_autofree char *reason = outcome_sentence(request, outcome);
-    feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL, reason);
+    feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL, reason);
 }
 
 static void take_answer(struct handoff_request *request, const struct channel_line *line)
 {
     if (strcmp(line->type, "restart") == 0) {
-        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__RESTART, NULL, NULL);
+        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__RESTART, NULL, NULL);
     } else if (strcmp(line->type, "ignore") == 0) {
-        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__IGNORE, NULL, NULL);
+        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__IGNORE, NULL, NULL);
     } else if (line->state.size > 0) {
         g_autofree char *state = g_strndup(line->state.text, line->state.size);
-        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__RESUME, state, NULL);
+        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__RESUME, state, NULL);
     } else {
-        feed_answer(request, BROOD__HANDOFF_ANSWER__KIND__NOTHING, NULL,
+        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL,
                     (char *)"its answer 'resume' has no state");
     }
 }

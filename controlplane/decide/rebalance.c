@@ -15,12 +15,12 @@ struct moving {
 };
 
 struct rebalance {
-    uint64_t asked_index; /* the request being served; 0: none */
-    GQueue queue;         /* Brood__Move * */
-    GPtrArray *moving;    /* struct moving * */
-    char *after;          /* where the next search resumes; NULL: a new pass */
-    bool any;             /* this pass has found something to move */
-    GHashTable *tried;    /* names: each is moved once at most, whatever comes of it */
+    uint64_t request_index; /* the request being served; 0: none */
+    GQueue queue;           /* Brood__Move * */
+    GPtrArray *moving;      /* struct moving * */
+    char *after;            /* where the next search resumes; NULL: a new pass */
+    bool any;               /* this pass has found something to move */
+    GHashTable *tried;      /* names: each is moved once at most, whatever comes of it */
 };
 
 static void moving_free(void *data)
@@ -40,11 +40,11 @@ struct rebalance *rebalance_new(void)
     return rebalance;
 }
 
-static void reset(struct rebalance *rebalance, uint64_t asked_index)
+static void reset(struct rebalance *rebalance, uint64_t request_index)
 {
     g_queue_clear_full(&rebalance->queue, message_free);
     g_clear_pointer(&rebalance->after, g_free);
-    rebalance->asked_index = asked_index;
+    rebalance->request_index = request_index;
     rebalance->any = false;
     g_hash_table_remove_all(rebalance->tried);
 }
@@ -151,9 +151,9 @@ static bool refill_queue(struct rebalance *rebalance, const struct state *state)
 void rebalance_look(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
                     GPtrArray *commands)
 {
-    uint64_t asked_index = state_rebalance_index(state);
-    if (asked_index != rebalance->asked_index) reset(rebalance, asked_index);
-    if (asked_index == 0) return;
+    uint64_t request_index = state_rebalance_index(state);
+    if (request_index != rebalance->request_index) reset(rebalance, request_index);
+    if (request_index == 0) return;
     drop_finished(rebalance, state, now_ms);
     if (g_queue_is_empty(&rebalance->queue)) {
         if (rebalance->moving->len > 0) return;
@@ -161,7 +161,7 @@ void rebalance_look(struct rebalance *rebalance, const struct state *state, uint
             Brood__Rebalance *end =
                 commands_add(commands, BROOD__COMMAND__KIND_REBALANCE)->rebalance;
             MESSAGE_SET(end, done, true);
-            MESSAGE_SET(end, asked_index, asked_index);
+            MESSAGE_SET(end, request_index, request_index);
             return;
         }
     }

@@ -82,31 +82,32 @@ static void stay(struct state *state, struct child_record *next)
 }
 
 static void take_answer(struct state *state, struct child_record *next,
-                        const Brood__HandoffAnswer *answer)
+                        const Brood__HandoffResponse *answer)
 {
-    Brood__HandoffAnswer__Kind kind = answer->kind;
+    Brood__HandoffResponse__Kind kind = answer->kind;
     const char *type = "handoff_failed", *reason = answer->reason;
     size_t size = answer->state != NULL ? strlen(answer->state) : 0;
-    if (kind == BROOD__HANDOFF_ANSWER__KIND__RESUME && (size == 0 || size > LIMIT_HANDOFF_BYTES)) {
+    if (kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME &&
+        (size == 0 || size > LIMIT_HANDOFF_BYTES)) {
         reason = "its state is missing or too large";
-        kind = BROOD__HANDOFF_ANSWER__KIND__NOTHING;
+        kind = BROOD__HANDOFF_RESPONSE__KIND__NOTHING;
     }
-    if (kind == BROOD__HANDOFF_ANSWER__KIND__IGNORE && !next->rare->handoff_leaves) {
+    if (kind == BROOD__HANDOFF_RESPONSE__KIND__IGNORE && !next->rare->handoff_leaves) {
         stay(state, next);
         return;
     }
     switch (kind) {
-    case BROOD__HANDOFF_ANSWER__KIND__RESUME:
+    case BROOD__HANDOFF_RESPONSE__KIND__RESUME:
         type = "handoff_exported";
         reason = NULL;
         child_set_handoff_state(next, answer->state, state->revision);
         break;
-    case BROOD__HANDOFF_ANSWER__KIND__RESTART:
+    case BROOD__HANDOFF_RESPONSE__KIND__RESTART:
         type = "handoff_restart";
         reason = "it has no state to hand over";
         child_set_handoff_state(next, NULL, 0); /* any earlier state went to this process */
         break;
-    case BROOD__HANDOFF_ANSWER__KIND__IGNORE:
+    case BROOD__HANDOFF_RESPONSE__KIND__IGNORE:
         type = "handoff_ignored";
         reason = "it chose to stay, but its node is being drained";
         break;
@@ -160,8 +161,8 @@ void handoff_take_end(struct state *state, struct child_record *next,
 {
     if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
     if (is_answer(next, status) &&
-        (status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESUME ||
-         status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESTART)) {
+        (status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME ||
+         status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART)) {
         take_answer(state, next, status->handoff);
     }
     handoff_give_up(state, next, "it ended before it answered");

@@ -82,9 +82,9 @@ bool overlap_take_answer(struct state *state, const char *node, const Brood__Chi
         store_without(state, child, node);
         return true;
     }
-    const Brood__HandoffAnswer *answer = status->conflict;
+    const Brood__HandoffResponse *answer = status->conflict;
     size_t size = answer->state != NULL ? strlen(answer->state) : 0;
-    bool has_state = answer->kind == BROOD__HANDOFF_ANSWER__KIND__RESUME && size > 0 &&
+    bool has_state = answer->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME && size > 0 &&
                      size <= LIMIT_HANDOFF_BYTES;
     const char *why = answer->reason != NULL ? answer->reason : "the older one had no state";
     struct child_record *next = child_copy(child);

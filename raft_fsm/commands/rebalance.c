@@ -34,7 +34,7 @@ void apply_rebalance(struct state *state, const Brood__Rebalance *command,
         result->changed = true;
         return;
     }
-    if (state->rebalance_index == 0 || state->rebalance_index != command->asked_index)
+    if (state->rebalance_index == 0 || state->rebalance_index != command->request_index)
         return; /* it was asked for again meanwhile */
     state->rebalance_index = 0;
     state->cluster_index = state->revision;

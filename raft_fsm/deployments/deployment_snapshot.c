@@ -21,7 +21,7 @@ static void fill_step(Brood__SnapshotDeployment__Step *message, const struct ste
     message->since_index = step->since_index;
     message->failures = step->failures;
     message->rule = step->rule;
-    message->stand_in = step->stand_in;
+    message->surge = step->stand_in;
     message->disrupts = step->disrupts;
     if (step->before != NULL) MESSAGE_SET(message, before, bytes_of(step->before));
     if (step->target == NULL) return;
@@ -71,7 +71,7 @@ static bool restore_step(const struct state *state, struct deployment *deploymen
                          const Brood__SnapshotDeployment__Step *message)
 {
     const struct child_record *child = state_child(state, message->name);
-    if (message->rule > deployment->rule_count || message->stand_in > STAND_IN_SERVES) return false;
+    if (message->rule > deployment->rule_count || message->surge > STAND_IN_SERVES) return false;
     struct step *step =
         deployment_add_step(deployment, &(struct step){
                                             .name = message->name,
@@ -81,7 +81,7 @@ static bool restore_step(const struct state *state, struct deployment *deploymen
                                             .since_index = message->since_index,
                                             .failures = message->failures,
                                             .rule = (uint16_t)message->rule,
-                                            .stand_in = (enum stand_in)message->stand_in,
+                                            .stand_in = (enum stand_in)message->surge,
                                             .disrupts = message->disrupts,
                                         });
     if (message->has_before) step->before = restore_spec(&message->before, step->name);

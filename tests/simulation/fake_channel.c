@@ -244,7 +244,7 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
     }
     if (waiting == NULL) return;
     bool has_none =
-        status->handoff != NULL && status->handoff->kind == BROOD__HANDOFF_ANSWER__KIND__RESTART;
+        status->handoff != NULL && status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART;
     if (status->handoff_delivered == waiting->index) check_delivery(waiting, status);
     else if (!has_none) world_fail("the state %s of %s was lost", waiting->text, status->name);
     g_hash_table_remove(world.waiting, status->name);

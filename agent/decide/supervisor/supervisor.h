@@ -57,7 +57,7 @@ struct supervisor_event {
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force, of what was STARTED or is ALIVE */
     struct lease lease;
     int64_t limit_ms;
-    const Brood__HandoffAnswer *answer;
+    const Brood__HandoffResponse *answer;
     uint64_t handoff_state_index;
     const char *trouble; /* NULL: there was none */
 };

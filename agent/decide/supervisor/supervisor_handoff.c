@@ -6,9 +6,9 @@
 #include "base/message.h"
 #include <string.h>
 
-static Brood__HandoffAnswer *answer_copy(const Brood__HandoffAnswer *answer)
+static Brood__HandoffResponse *answer_copy(const Brood__HandoffResponse *answer)
 {
-    Brood__HandoffAnswer *copy = message_copy(&answer->base);
+    Brood__HandoffResponse *copy = message_copy(&answer->base);
     copy->has_index = copy->has_kind = TRUE;
     copy->index = answer->index;
     copy->kind = answer->kind;
@@ -16,7 +16,7 @@ static Brood__HandoffAnswer *answer_copy(const Brood__HandoffAnswer *answer)
 }
 
 static void keep_answer(struct supervisor *supervisor, struct child *child,
-                        const Brood__HandoffAnswer *answer)
+                        const Brood__HandoffResponse *answer)
 {
     g_clear_pointer(&child->status->handoff, message_free);
     child->status->handoff = answer_copy(answer);
@@ -50,7 +50,7 @@ static void follow_question(struct supervisor *supervisor, struct child *child)
         supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_ASK);
         return;
     }
-    Brood__HandoffAnswer nothing = BROOD__HANDOFF_ANSWER__INIT;
+    Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
     nothing.index = assignment->handoff;
     nothing.reason = (char *)"it was not running when it was to be asked";
     keep_answer(supervisor, child, &nothing);
@@ -68,7 +68,7 @@ void supervisor_follow_handoff(struct supervisor *supervisor, struct child *chil
 
 /* Also in the record, so that the next agent does not restart the child. */
 static void keep_conflict(struct supervisor *supervisor, struct child *child,
-                          const Brood__HandoffAnswer *answer, bool answered)
+                          const Brood__HandoffResponse *answer, bool answered)
 {
     Brood__ChildStatus *status = child->status;
     message_free(status->conflict);
@@ -84,7 +84,7 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || child->live_epoch != event->epoch || child->state == CHILD_DISOWNED)
         return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not known");
-    Brood__HandoffAnswer nothing = BROOD__HANDOFF_ANSWER__INIT;
+    Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
     nothing.reason = (char *)"the older one was not running";
     child->conflict = true;
     if (child_has_told_conflict(child)) {
@@ -115,7 +115,7 @@ bool supervisor_step_handoff_answered(struct supervisor *supervisor,
                                       const struct supervisor_event *event, GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
-    const Brood__HandoffAnswer *answer = event->answer;
+    const Brood__HandoffResponse *answer = event->answer;
     if (child == NULL || child->state == CHILD_DISOWNED || child->handoff_asked != answer->index ||
         child->assignment->handoff != answer->index || child->status->handoff != NULL)
         return supervisor_stale(error, event->name, "was not asked for its state");

@@ -20,9 +20,9 @@ static void running(const char *words)
     g_string_truncate(s->text, 0);
 }
 
-static bool answered(uint64_t index, Brood__HandoffAnswer__Kind kind, const char *text)
+static bool answered(uint64_t index, Brood__HandoffResponse__Kind kind, const char *text)
 {
-    Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
+    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
     answer.index = index;
     answer.kind = kind;
     answer.state = (char *)text;
@@ -40,8 +40,8 @@ static bool given(uint32_t incarnation, uint64_t state_index, const char *troubl
                                               .trouble = trouble});
 }
 
-#define RESUME BROOD__HANDOFF_ANSWER__KIND__RESUME
-#define NOTHING BROOD__HANDOFF_ANSWER__KIND__NOTHING
+#define RESUME BROOD__HANDOFF_RESPONSE__KIND__RESUME
+#define NOTHING BROOD__HANDOFF_RESPONSE__KIND__NOTHING
 
 START_TEST(a_running_child_is_asked_once_and_its_answer_is_reported)
 {
@@ -161,9 +161,9 @@ static bool conflict(void)
     return step(s, &(struct supervisor_event){.kind = EVENT_CONFLICT, .name = "web", .epoch = 1});
 }
 
-static bool conflict_answered(Brood__HandoffAnswer__Kind kind, const char *text)
+static bool conflict_answered(Brood__HandoffResponse__Kind kind, const char *text)
 {
-    Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
+    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
     answer.kind = kind;
     answer.state = (char *)text;
     return step(s,

@@ -113,7 +113,7 @@ START_TEST(states_that_are_handed_over_share_a_batch_only_while_it_is_small)
     g_autofree char *text = g_strnfill(LIMIT_HANDOFF_BYTES, '"');
     for (int i = 0; i < 10; i++) {
         Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
-        Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
+        Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
         g_autofree char *name = g_strdup_printf("c%d", i);
         status.name = name;
         status.handoff = &answer;

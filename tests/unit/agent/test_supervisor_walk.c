@@ -185,7 +185,7 @@ static void hand_over(struct walk *walk, struct place *place)
 {
     const Brood__Assignment *known = supervisor_assignment(walk->s->supervisor, place->name);
     struct supervisor_event event = about(place, EVENT_HANDOFF_GIVEN);
-    Brood__HandoffAnswer answer = BROOD__HANDOFF_ANSWER__INIT;
+    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
     event.trouble = pick(walk, 3) == 0 ? "it does not read" : NULL;
     event.handoff_state_index = pick(walk, 3);
     uint32_t choice = pick(walk, 4);
@@ -194,7 +194,7 @@ static void hand_over(struct walk *walk, struct place *place)
         event.kind = choice == 0 ? EVENT_HANDOFF_ANSWERED : EVENT_CONFLICT_ANSWERED;
         event.answer = &answer;
         answer.index = known != NULL ? known->handoff : walk->revision;
-        answer.kind = (Brood__HandoffAnswer__Kind)pick(walk, 4);
+        answer.kind = (Brood__HandoffResponse__Kind)pick(walk, 4);
         answer.state = (char *)"1";
     }
     take(walk, &event);

@@ -304,9 +304,9 @@ START_TEST(a_child_that_will_not_go_is_asked_once)
 }
 END_TEST
 
-static void answer(const char *name, Brood__HandoffAnswer__Kind kind)
+static void answer(const char *name, Brood__HandoffResponse__Kind kind)
 {
-    const char *text = kind == BROOD__HANDOFF_ANSWER__KIND__RESUME ? "{}" : NULL;
+    const char *text = kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME ? "{}" : NULL;
     ck_assert_int_eq(apply_code(state, report_handoff(state, name, kind, text)), FAULT_NONE);
 }
 
@@ -320,13 +320,13 @@ START_TEST(one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_sta
     ck_step(rebalance, 1000, "a-0");
     ck_moves("a-1 n1 n2"); /* a-0 counts where it goes, and is not moved again */
     ck_step(rebalance, 59000, "");
-    answer("a-0", BROOD__HANDOFF_ANSWER__KIND__RESUME);
+    answer("a-0", BROOD__HANDOFF_RESPONSE__KIND__RESUME);
     ck_step(rebalance, 59100, "");
     arrive("a-0");
     ck_step(rebalance, 59200, "a-1");
-    answer("a-1", BROOD__HANDOFF_ANSWER__KIND__IGNORE);
+    answer("a-1", BROOD__HANDOFF_RESPONSE__KIND__IGNORE);
     ck_step(rebalance, 65000, "a-2"); /* in its place */
-    answer("a-2", BROOD__HANDOFF_ANSWER__KIND__RESUME);
+    answer("a-2", BROOD__HANDOFF_RESPONSE__KIND__RESUME);
     arrive("a-2");
     ck_step(rebalance, 65100, "done");
     ck_assert_str_eq(state_child(state, "a-1")->node, "n1");

@@ -258,9 +258,9 @@ Brood__Command *rebalance_command(const struct state *state, bool done)
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_REBALANCE);
     command->rebalance = g_new(Brood__Rebalance, 1);
     brood__rebalance__init(command->rebalance);
-    command->rebalance->has_done = command->rebalance->has_asked_index = true;
+    command->rebalance->has_done = command->rebalance->has_request_index = true;
     command->rebalance->done = done;
-    command->rebalance->asked_index = state_rebalance_index(state);
+    command->rebalance->request_index = state_rebalance_index(state);
     return command;
 }
 
@@ -359,13 +359,13 @@ static Brood__Command *report_again(const struct state *state, const char *name,
 }
 
 Brood__Command *report_handoff(const struct state *state, const char *name,
-                               Brood__HandoffAnswer__Kind kind, const char *text)
+                               Brood__HandoffResponse__Kind kind, const char *text)
 {
     const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status;
     Brood__Command *command = report_again(state, name, &status);
-    status->handoff = g_new(Brood__HandoffAnswer, 1);
-    brood__handoff_answer__init(status->handoff);
+    status->handoff = g_new(Brood__HandoffResponse, 1);
+    brood__handoff_response__init(status->handoff);
     status->handoff->has_index = status->handoff->has_kind = true;
     status->handoff->index = child != NULL ? child->rare->handoff_index : 0;
     status->handoff->kind = kind;

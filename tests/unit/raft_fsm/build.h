@@ -72,7 +72,7 @@ Brood__Command *put_channel_child(const char *name);
 /* The child answers what it was last asked (`text` NULL: without a state), or has been given the
  * state that waited; nothing else is new. */
 Brood__Command *report_handoff(const struct state *state, const char *name,
-                               Brood__HandoffAnswer__Kind kind, const char *text);
+                               Brood__HandoffResponse__Kind kind, const char *text);
 Brood__Command *report_delivered(const struct state *state, const char *name);
 
 /* Applies and frees; checks the invariants. The result must be cleared. */

@@ -54,8 +54,8 @@ END_TEST
 static Brood__Command *put_taken_at(const char *name, const char *key, uint64_t revision)
 {
     Brood__Command *command = put_with_key(name, key, 1000);
-    command->has_taken_revision = true;
-    command->taken_revision = revision;
+    command->has_received_revision = true;
+    command->received_revision = revision;
     return command;
 }
 

@@ -16,7 +16,7 @@ static void tear_down(void)
 }
 
 #define MOVE(node) child_request("web", BROOD__CHILD_REQUEST__KIND__MOVE, node)
-#define ANSWER(kind) BROOD__HANDOFF_ANSWER__KIND__##kind
+#define ANSWER(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
 #define ck_done(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
 #define ck_state(expected) ck_assert_int_eq((int)web()->state, (int)BROOD__CHILD_STATE__##expected)
 

@@ -75,12 +75,12 @@ static Brood__Command *conflict_answer(uint64_t epoch, const char *text, bool en
     status->epoch = epoch;
     status->ended = ended;
     if (ended) return command;
-    status->conflict = g_new(Brood__HandoffAnswer, 1);
-    brood__handoff_answer__init(status->conflict);
+    status->conflict = g_new(Brood__HandoffResponse, 1);
+    brood__handoff_response__init(status->conflict);
     status->conflict->has_kind = status->conflict->has_index = true;
     status->conflict->index = 1;
-    status->conflict->kind =
-        text != NULL ? BROOD__HANDOFF_ANSWER__KIND__RESUME : BROOD__HANDOFF_ANSWER__KIND__NOTHING;
+    status->conflict->kind = text != NULL ? BROOD__HANDOFF_RESPONSE__KIND__RESUME
+                                          : BROOD__HANDOFF_RESPONSE__KIND__NOTHING;
     status->conflict->state = g_strdup(text);
     return command;
 }

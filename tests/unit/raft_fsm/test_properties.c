@@ -11,7 +11,7 @@
 static Brood__Command *random_conflict(GRand *random, const struct state *state, const char *name)
 {
     Brood__Command *command = report_handoff(
-        state, name, (Brood__HandoffAnswer__Kind)g_rand_int_range(random, 0, 4), "\"old\"");
+        state, name, (Brood__HandoffResponse__Kind)g_rand_int_range(random, 0, 4), "\"old\"");
     const struct child_record *child = state_child(state, name);
     Brood__ChildStatus *status = command->report->report->children[0];
     if (child == NULL || child->rare->n_overlaps == 0) return command;
@@ -83,7 +83,7 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
     case 1: return random_put(random, name);
     case 7:
         return report_handoff(state, name,
-                              (Brood__HandoffAnswer__Kind)g_rand_int_range(random, 0, 4),
+                              (Brood__HandoffResponse__Kind)g_rand_int_range(random, 0, 4),
                               g_rand_boolean(random) ? "{\"count\":1}" : NULL);
     case 8: return report_delivered(state, name);
     case 9: return random_conflict(random, state, name);
