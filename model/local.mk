@@ -30,7 +30,6 @@ model_libmodel_a_SOURCES = \
 	model/spec/spec_diff.c model/spec/spec_diff.h \
 	model/spec/spec_form.c \
 	model/spec/spec_helpers.c model/spec/spec_helpers.h \
-	model/spec/spec_packed.c model/spec/spec_packed.h \
 	model/spec/spec_privilege.c model/spec/spec_privilege.h \
 	model/spec/spec_runner.c \
 	model/spec/variables.c model/spec/variables.h

@@ -5,7 +5,6 @@
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
-#include "model/spec/spec_packed.h"
 #include <math.h>
 #include <string.h>
 
@@ -264,25 +263,14 @@ static struct candidate *find_least_loaded(struct scheduler *scheduler,
     return least->refusal == NULL && least->penalty == 0 ? least : NULL;
 }
 
-/* As much of the spec as bears on its place; NULL if it has no placement rules. */
-static const Brood__ChildSpec *unpack_rules(const struct spec *spec, Brood__ChildSpec *storage,
-                                            struct arena *arena)
-{
-    if (!spec->constrained) return NULL;
-    brood__child_spec__init(storage);
-    if (spec->level == 0)
-        storage->placement = spec_packed_placement(spec->packed, spec->size, &arena->allocator);
-    return storage->placement != NULL ? storage : spec_unpack_in(spec, &arena->allocator);
-}
-
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size)
 {
     struct arena arena;
     arena_begin(&arena);
-    Brood__ChildSpec storage;
-    const Brood__ChildSpec *spec = unpack_rules(child->spec, &storage, &arena);
+    const Brood__ChildSpec *spec =
+        child->spec->constrained ? spec_unpack_in(child->spec, &arena.allocator) : NULL;
     struct candidate *best = find_least_loaded(scheduler, child);
     if (best == NULL) best = find_best(scheduler, child, spec);
     if (best == NULL) explain(scheduler, reason, reason_size);

@@ -5,7 +5,6 @@
 #include "model/json/json.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
-#include "model/spec/spec_packed.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"
@@ -215,27 +214,13 @@ static void update_assigned(struct state *state, struct child_record *next,
     if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
 
-/* The commonest update is a new command or environment. It needs a new process whatever else has
- * changed, so the old spec need not be unpacked: any with another command is judged the same way.
- * Not so with artifacts or a reload, which raise a spec's level. */
-static bool replaces_program(const struct child_record *old, const struct spec *spec)
-{
-    return old->prefetch == NULL && old->spec->level == 0 && spec->level == 0 &&
-           spec_packed_program_differs(old->spec->packed, old->spec->size, spec->packed,
-                                       spec->size);
-}
-
 static void child_update(struct state *state, const struct child_record *old,
                          const Brood__ChildSpec *message, struct spec *spec,
                          const Brood__PlanStep *step)
 {
     struct arena arena;
     arena_begin(&arena);
-    Brood__ChildSpec other = *message;
-    other.n_command = 0;
-    const Brood__ChildSpec *before = message->n_command > 0 && replaces_program(old, spec)
-                                         ? &other
-                                         : spec_unpack_in(old->spec, &arena.allocator);
+    const Brood__ChildSpec *before = spec_unpack_in(old->spec, &arena.allocator);
     Brood__PlanStep alone = BROOD__PLAN_STEP__INIT;
     if (step == NULL) {
         plan_update(state, old, before, message, &alone);

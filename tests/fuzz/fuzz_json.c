@@ -5,7 +5,6 @@
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
 #include "model/spec/spec.h"
-#include "model/spec/spec_packed.h"
 #include "tests/fuzz/fuzz.h"
 #include <glib.h>
 #include <string.h>
@@ -64,9 +63,6 @@ static void check_spec(Brood__ChildSpec *spec)
     brood__child_spec__pack(spec, packed);
     Brood__ChildSpec *again = brood__child_spec__unpack(NULL, size, packed);
     g_assert(again != NULL);
-    message_autofree Brood__Placement *placement = spec_packed_placement(packed, size, NULL);
-    g_assert(placement == NULL ? spec->placement == NULL
-                               : message_equal(&placement->base, &spec->placement->base));
     spec_fill_defaults(again);
     g_assert(spec_check(again, "", NULL));
     spec_canonicalise(again); /* what was shown, and is put again, is the same spec */
@@ -105,7 +101,6 @@ static void read_manifest(const cJSON *tree)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    g_assert(!spec_packed_program_differs(data, size, data, size)); /* of any bytes */
     struct fault fault = {.code = FAULT_NONE};
     cJSON *tree = json_parse((const char *)data, size, &fault);
     if (tree == NULL) {

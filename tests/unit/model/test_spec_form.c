@@ -1,6 +1,5 @@
 /* test_spec_form.c — the canonical form, the defaults, and what differs between two specs. */
 #include "base/message.h"
-#include "model/spec/spec_packed.h"
 #include "tests/unit/model/model_test.h"
 
 static const char *const plain = "{'name':'web','command':['/bin/true']}";
@@ -213,12 +212,6 @@ START_TEST(a_change_restarts_only_what_must_be)
     ck_assert_uint_eq(g_strv_length(none), 0);
     ck_assert_uint_eq(g_strv_length(changes), 1);
     ck_assert_str_eq(changes[0], field[0]);
-    size_t a_size, b_size;
-    g_autofree uint8_t *a_bytes = message_pack(&a->base, &a_size),
-                       *b_bytes = message_pack(&b->base, &b_size);
-    ck_assert_int_eq(spec_packed_program_differs(a_bytes, a_size, b_bytes, b_size),
-                     strcmp(decision->field, "command") == 0 ||
-                         strcmp(decision->field, "env") == 0);
     ck_assert(!decision->restarts || spec_changes_life(a, b));
     ck_assert(!spec_needs_restart(a, a));
     ck_assert_msg(spec_needs_restart(a, b) == decision->restarts, "%s: %s", decision->field,
