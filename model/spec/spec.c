@@ -596,16 +596,6 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 
 /* ------------------------------------------------------ what a change does */
 
-/* The fields that a process gets at its start and cannot get again. The servers or the agent apply
- * a change of any other field while the process runs. */
-static const char *const fixed_at_start[] = {
-    "command", "env",     "secrets",   "cwd",       "user",      "umask",
-    "ports",   "limits",  "partition", "channel",   "env_files", "directories",
-    "process", "sandbox", "hooks",     "stop_mode", "artifacts", NULL};
-/* The fields that have no effect on how a child runs. */
-static const char *const descriptive[] = {"description", "owner", "groups", "meta",
-                                          "retain_ms",   "logs",  NULL};
-
 bool spec_ends_with_lease(const Brood__ChildSpec *spec)
 {
     return spec->partition == BROOD__PARTITION_POLICY__FENCE;
@@ -617,47 +607,12 @@ bool spec_uses_notify(const Brood__ChildSpec *spec)
            (spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY);
 }
 
-/* What the process was told of its watchdog: WATCHDOG_USEC; 0: there is none. */
-static int64_t watchdog_ms(const Brood__ChildSpec *spec)
-{
-    const Brood__Health *health = spec->health;
-    if (health == NULL || health->type != BROOD__HEALTH__TYPE__NOTIFY) return 0;
-    return health->interval_ms * (int64_t)health->failures;
-}
-
-/* The runner has the commands from its start. The agent sends the signal. */
-static bool same_reload_commands(const Brood__Reload *a, const Brood__Reload *b)
-{
-    if (a->n_commands != b->n_commands) return false;
-    for (size_t i = 0; i < a->n_commands; i++)
-        if (!message_equal(&a->commands[i]->base, &b->commands[i]->base)) return false;
-    return true;
-}
-
-bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
-{
-    const char *field;
-    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
-        if (g_strv_contains(fixed_at_start, field)) return true;
-    if (!same_reload_commands(spec_reload(a), spec_reload(b))) return true;
-    /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
-    return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
-}
-
 unsigned spec_level(const Brood__ChildSpec *spec)
 {
     if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
         spec_needs_runner(spec))
         return 1;
     return 0;
-}
-
-bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
-{
-    const char *field;
-    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
-        if (!g_strv_contains(descriptive, field)) return true;
-    return false;
 }
 
 /* ---------------------------------------- supervisors and registered names */

@@ -33,15 +33,6 @@ void spec_fill_defaults(Brood__ChildSpec *spec);
 /* The same for a spec that lives in an arena (arena.h); NULL: on the heap. */
 void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
 
-/* Whether a running process must be replaced when its canonical spec changes from `a` to `b`: a
- * field of `fixed_at_start` (spec.c) or the watchdog's time differs, or it needs a notify socket
- * now. */
-bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
-
-/* Whether the change affects how the child is started, checked, placed or stopped. If not, its
- * history of failures still applies. */
-bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
-
 /* Whether the child reports readiness or health through NOTIFY_SOCKET. */
 bool spec_uses_notify(const Brood__ChildSpec *spec);
 /* Is the child killed when its node's lease ends (partition policy `fence`)? */
@@ -63,15 +54,6 @@ unsigned spec_level(const Brood__ChildSpec *spec);
 /* Whether a canonical spec has a field that only a runner (runner/) can carry out. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
 bool spec_can_reload(const Brood__ChildSpec *spec);
-/* Whether a process that goes on running is reloaded when its spec changes from `a` to `b`. */
-bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
-
-/* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
- * NULL-terminated vector for g_strfreev. */
-char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
-/* The same names one by one, as static strings; NULL: no more. `*position` is 0 at first. */
-const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *b,
-                             unsigned *position);
 
 bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
 

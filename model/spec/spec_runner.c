@@ -65,12 +65,6 @@ bool spec_can_reload(const Brood__ChildSpec *spec)
     return spec_reload(spec)->n_commands > 0 || spec_reload(spec)->signal != NULL;
 }
 
-bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
-{
-    const char *version = spec_reload(b)->config_version;
-    return version != NULL && g_strcmp0(spec_reload(a)->config_version, version) != 0;
-}
-
 /* ---------------------------------------------------------------- validation */
 
 static bool is_absolute(const char *path)

@@ -5,6 +5,7 @@
 #include "model/json/json.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
+#include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"

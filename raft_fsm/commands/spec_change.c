@@ -4,6 +4,7 @@
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
+#include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

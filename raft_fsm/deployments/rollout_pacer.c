@@ -6,6 +6,7 @@
 #include "model/limits.h"
 #include "model/manifest/manifest.h"
 #include "model/spec/spec.h"
+#include "model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
 #include <string.h>
 

@@ -5,6 +5,7 @@
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
 #include "model/spec/spec.h"
+#include "model/spec/spec_diff.h"
 #include "tests/fuzz/fuzz.h"
 #include <glib.h>
 #include <string.h>

@@ -1,5 +1,6 @@
 /* test_spec_form.c — the canonical form, the defaults, and what differs between two specs. */
 #include "base/message.h"
+#include "model/spec/spec_diff.h"
 #include "tests/unit/model/model_test.h"
 
 static const char *const plain = "{'name':'web','command':['/bin/true']}";
