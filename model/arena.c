@@ -7,7 +7,7 @@ struct arena_block {
     _Alignas(max_align_t) char bytes[];
 };
 
-static void *arena_take(void *data, size_t size)
+static void *arena_allocate(void *data, size_t size)
 {
     struct arena *arena = data;
     size = (size + sizeof(max_align_t) - 1) & ~(sizeof(max_align_t) - 1);
@@ -25,15 +25,15 @@ static void *arena_take(void *data, size_t size)
     return taken;
 }
 
-static void arena_leave(void *data, void *memory)
+static void arena_free_nothing(void *data, void *memory)
 {
     (void)data, (void)memory; /* it goes with the rest */
 }
 
 void arena_begin(struct arena *arena)
 {
-    arena->allocator =
-        (ProtobufCAllocator){.alloc = arena_take, .free = arena_leave, .allocator_data = arena};
+    arena->allocator = (ProtobufCAllocator){
+        .alloc = arena_allocate, .free = arena_free_nothing, .allocator_data = arena};
     arena->blocks = NULL;
     arena->next = arena->first;
     arena->left = sizeof arena->first;

@@ -22,7 +22,7 @@
 #define LIMIT_MASKED_MIN 6 /* bytes; a shorter secret would match ordinary output */
 /* To a child or from it, without its envelope. */
 #define LIMIT_MESSAGE_BYTES (64u * 1024)
-#define LIMIT_CALL_MS 600000 /* for a child's answer */
+#define LIMIT_CALL_MS 600000 /* for a child's response */
 #define LIMIT_CALL_DEFAULT_MS 5000
 #define LIMIT_CALL_MEMBERS 1000                /* of a group that is called, or published to */
 #define LIMIT_REPLIES_BYTES (8u * 1024 * 1024) /* of one call to a group, together */
@@ -61,7 +61,7 @@
 #define LIMIT_SUPERVISORS 1000
 #define LIMIT_CHILDREN 200000    /* on the whole cluster: memory of a server */
 #define LIMIT_NODE_CHILDREN 4000 /* the warden's table */
-#define LIMIT_PROPOSALS 4096     /* waiting in a server's queue; more are answered 503 */
+#define LIMIT_PROPOSALS 4096     /* waiting in a server's queue; more get 503 */
 #define LIMIT_IDEMPOTENCY_KEYS 10000
 #define LIMIT_IDEMPOTENCY_KEY_BYTES 128
 #define LIMIT_IDEMPOTENCY_MS 3600000
@@ -79,7 +79,7 @@
 #define LIMIT_JOIN_TTL_MS 86400000 /* a join token lies about in provisioning scripts */
 #define LIMIT_ADDRESS_BYTES 255
 #define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
-#define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first answer */
+#define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first response */
 #define LIMIT_DNS_CONNECTIONS 128 /* over TCP; with the watches they fit 1024 descriptors */
 #define LIMIT_TEMPLATE_BYTES (1024u * 1024)
 #define LIMIT_PENALTIES 64         /* recent failures remembered per node */

@@ -37,7 +37,7 @@ static bool check_field(const ProtobufCFieldDescriptor *field, const ProtobufCMe
     return true;
 }
 
-/* Only enums and names can be wrong, and the messages that hold them. Every server asks this about
+/* Only enums and names can be wrong, and the messages that hold them. Every server checks this for
  * every field of every command. */
 static bool needs_check(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
 {

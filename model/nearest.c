@@ -35,7 +35,7 @@ static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_
 /* What Kubernetes, Nomad, Compose, systemd and supervisord call it, and what we do. */
 static const struct {
     const char *elsewhere, *here;
-} other_words[] = {
+} synonyms[] = {
     /* in a spec and in a manifest */
     {"replicas", "count"},
     {"instances", "count"},
@@ -95,8 +95,8 @@ static const struct {
 
 static bool means(const char *word, const char *known)
 {
-    for (size_t i = 0; i < G_N_ELEMENTS(other_words); i++)
-        if (strcmp(other_words[i].here, known) == 0 && strcmp(other_words[i].elsewhere, word) == 0)
+    for (size_t i = 0; i < G_N_ELEMENTS(synonyms); i++)
+        if (strcmp(synonyms[i].here, known) == 0 && strcmp(synonyms[i].elsewhere, word) == 0)
             return true;
     return false;
 }

@@ -361,16 +361,16 @@ static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_
 }
 
 /* Events and deployments know a token by its name, so it may not borrow another's. */
-static bool may_create(struct trial *trial, const Brood__TokenRequest *asked)
+static bool may_create(struct trial *trial, const Brood__TokenRequest *requested)
 {
     for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
          other = state_token_after(trial->state, other->token->id)) {
-        if (strcmp(other->token->name, asked->name) == 0 &&
+        if (strcmp(other->token->name, requested->name) == 0 &&
             !token_administers(trial->token, other->token->rules, other->token->n_rules))
-            return token_lacks(trial->token, ADMIN, "the other token named", asked->name,
+            return token_lacks(trial->token, ADMIN, "the other token named", requested->name,
                                trial->fault);
     }
-    return may_administer(trial, asked->rules, asked->n_rules);
+    return may_administer(trial, requested->rules, requested->n_rules);
 }
 
 static bool may_revoke(struct trial *trial, const char *id)

@@ -22,8 +22,8 @@ bool access_deployment(const struct state *state, const Brood__Token *token,
 bool access_event(const struct state *state, const Brood__Token *token, const struct event *event);
 
 /* May the command's caller do all that it would do to this state? The fault is `unauthorized` if
- * the credentials have been revoked. Asked before a command is proposed, so that a refusal costs no
- * log entry; and again when it is applied, so that nothing can change in between. */
+ * the credentials have been revoked. Checked before a command is proposed, so that a refusal costs
+ * no log entry; and again when it is applied, so that nothing can change in between. */
 bool access_command(const struct state *state, const Brood__Command *command, struct fault *fault);
 
 #endif

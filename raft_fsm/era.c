@@ -158,8 +158,8 @@ static void note_unkillable(struct state *state, const struct stray *stray)
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", stray->node, -1, -1, reason);
 }
 
-bool state_take_stray_status(struct state *state, const char *node,
-                             const Brood__ChildStatus *status)
+bool state_apply_stray_status(struct state *state, const char *node,
+                              const Brood__ChildStatus *status)
 {
     const struct stray stray = {.name = status->name, .node = (char *)node, .epoch = status->epoch};
     if (stray.name == NULL || g_tree_lookup(state->strays, &stray) == NULL) return false;

@@ -23,7 +23,7 @@ struct event {
     const char *previous_supervisor; /* the one that the child has just left, or NULL */
     const char *node, *previous_node;
     const char *reason;
-    const char *by, *from, *request_id; /* who asked, or NULL */
+    const char *by, *from, *request_id; /* the caller, or NULL */
     int state, previous_state; /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
     uint64_t epoch;
     uint32_t incarnation;

@@ -3,7 +3,7 @@
  *
  * A release that adds a command or a field, or changes the meaning of either, raises STATE_FORMAT.
  * It must not use the addition until state_settings().format has reached that number, because
- * during a rolling upgrade some servers still run the previous release. Each server tells the
+ * during a rolling upgrade some servers still run the previous release. Each server reports to the
  * leader which format it understands (ServerRelease). When all understand a newer one, an operator
  * enables it (`brood cluster upgrade`). Until then any server can be downgraded; afterwards an
  * older release can neither join nor continue. */

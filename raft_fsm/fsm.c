@@ -79,8 +79,7 @@ static uint64_t command_digest(const Brood__Command *command)
 /* A paused server or a partition can deliver a request long after the client has retried it
  * elsewhere, and perhaps undone it. That retry came after `received_revision`. So an unknown key is
  * certainly new only if no key used since then has been evicted. */
-static bool comes_in_time(const struct state *state, const Brood__Command *command,
-                          struct fault *fault)
+static bool is_timely(const struct state *state, const Brood__Command *command, struct fault *fault)
 {
     if (!command->has_received_revision || command->received_revision >= state->forgotten_revision)
         return true;
@@ -89,12 +88,12 @@ static bool comes_in_time(const struct state *state, const Brood__Command *comma
                      "that an earlier one with its Idempotency-Key may have been forgotten");
 }
 
-/* True if the key was, or may have been, used before. `result` then holds the answer. */
-static bool answer_again(struct state *state, const Brood__Command *command, uint64_t digest,
-                         struct apply_result *result)
+/* True if the key was, or may have been, used before. `result` then holds the response. */
+static bool replay_result(struct state *state, const Brood__Command *command, uint64_t digest,
+                          struct apply_result *result)
 {
     struct idempotency *record = g_hash_table_lookup(state->idempotency, command->idempotency_key);
-    if (record == NULL) return !comes_in_time(state, command, &result->fault);
+    if (record == NULL) return !is_timely(state, command, &result->fault);
     if (record->digest != digest) {
         fault_set(&result->fault, FAULT_CONFLICT, "",
                   "the Idempotency-Key '%s' was used for another request",
@@ -145,7 +144,7 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
 
 /* A new leader's clock may lag, and any clock may jump. Idempotency keys must survive that, so they
  * age by steady_ms, which advances by at most LIMIT_STEADY_STEP_MS per command. */
-static void pass_time(struct state *state, uint64_t at_ms)
+static void advance_time(struct state *state, uint64_t at_ms)
 {
     if (at_ms > state->stamp_ms)
         state->steady_ms += MIN(at_ms - state->stamp_ms, LIMIT_STEADY_STEP_MS);
@@ -159,13 +158,13 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     memset(result, 0, sizeof *result);
     state->revision += 1;
     state->made = 0;
-    pass_time(state, command->at_ms);
+    advance_time(state, command->at_ms);
     result->revision = state->revision;
     if (!message_check(&command->base, &result->fault)) return;
     if (!access_command(state, command, &result->fault)) return;
     if (command->idempotency_key != NULL) {
         digest = command_digest(command);
-        if (answer_again(state, command, digest, result)) return;
+        if (replay_result(state, command, digest, result)) return;
     }
     state->caller = command->caller;
     message_autofree Brood__Command *merged = NULL;

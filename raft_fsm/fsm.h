@@ -24,7 +24,7 @@ struct apply_result {
      * most; freed with the result. */
     GPtrArray *left_over;
     uint64_t plan_id;    /* Apply manifest: changes whenever the plan does */
-    uint64_t deployment; /* the number of the one that was made, joined or asked for; 0: none */
+    uint64_t deployment; /* the number of the one that was made, joined or requested; 0: none */
     const char *supervisor_action; /* Apply manifest: "create", "update" or "none" */
 };
 void apply_result_clear(struct apply_result *result);
@@ -73,7 +73,7 @@ struct fsm_hooks {
     void (*restored)(void *data);
     /* Takes ownership of the state that a restore has replaced, to free it off the loop thread. */
     void (*replaced)(void *data, struct state *old);
-    bool (*snapshot_allowed)(void *data); /* false: not now; asked again at the next entry */
+    bool (*snapshot_allowed)(void *data); /* false: not now; called again at the next entry */
     void (*snapshot_taken)(void *data);   /* another thread serialises it from here on */
 };
 

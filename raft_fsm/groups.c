@@ -76,7 +76,7 @@ size_t groups_member_total(const struct groups *groups)
     return groups->members;
 }
 
-/* --------------------------------------------------------------- questions */
+/* ----------------------------------------------------------------- queries */
 
 static GTreeNode *first_after(GTree *tree, const char *after)
 {

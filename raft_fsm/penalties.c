@@ -83,10 +83,10 @@ void penalties_note(struct state *state, const struct child_record *child,
         return;
     }
     bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0;
-    bool could_not = (status->state == BROOD__CHILD_STATE__FAILED ||
-                      next->state == BROOD__CHILD_STATE__FAILED) &&
-                     status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
-    if (leaves || could_not)
+    bool cannot_start = (status->state == BROOD__CHILD_STATE__FAILED ||
+                         next->state == BROOD__CHILD_STATE__FAILED) &&
+                        status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+    if (leaves || cannot_start)
         penalties_add(state_node_slot(state, child->node)->penalties, child->name, state->at_ms);
 }
 

@@ -52,7 +52,7 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
     return spec;
 }
 
-static void spec_take_blobs(struct spec *spec, const Brood__ChildSpec *message)
+static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
 {
     for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
         if (message->artifacts[i]->blob == NULL) continue;
@@ -61,7 +61,7 @@ static void spec_take_blobs(struct spec *spec, const Brood__ChildSpec *message)
     }
 }
 
-static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
+static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
     spec->restart = message->restart;
     spec->partition = message->partition;
@@ -80,7 +80,7 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->constrained =
         placement != NULL && (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
                               placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
-    spec_take_blobs(spec, message);
+    spec_copy_blobs(spec, message);
     spec->group_count = (uint32_t)message->n_groups;
     if (message->n_groups == 0) return;
     spec->groups = g_new0(char *, message->n_groups);
@@ -90,7 +90,7 @@ static void spec_take_facts(struct spec *spec, const Brood__ChildSpec *message)
 
 struct spec *spec_new(const Brood__ChildSpec *message)
 {
-    /* To ask for the size first would walk all fields twice. */
+    /* Computing the size first would walk all fields twice. */
     uint8_t usual[1024];
     ProtobufCBufferSimple buffer = PROTOBUF_C_BUFFER_SIMPLE_INIT(usual);
     size_t size = brood__child_spec__pack_to_buffer(message, &buffer.base);
@@ -98,7 +98,7 @@ struct spec *spec_new(const Brood__ChildSpec *message)
     struct spec *spec = spec_alloc(message, size);
     memcpy(spec->packed, buffer.data, size);
     if (buffer.must_free_data) g_free(buffer.data);
-    spec_take_facts(spec, message);
+    spec_copy_facts(spec, message);
     return spec;
 }
 
@@ -111,7 +111,7 @@ struct spec *spec_from_packed(const uint8_t *packed, size_t size)
     if (message != NULL) {
         spec = spec_alloc(message, size);
         if (size > 0) memcpy(spec->packed, packed, size);
-        spec_take_facts(spec, message);
+        spec_copy_facts(spec, message);
     }
     arena_end(&arena);
     return spec;
@@ -354,7 +354,7 @@ uint32_t child_restarts(const struct child_record *child)
     return child->restarts + (child->incarnation > 1 ? child->incarnation - 1 : 0);
 }
 
-void child_take_status(struct child_record *child, const Brood__ChildStatus *status)
+void child_copy_status(struct child_record *child, const Brood__ChildStatus *status)
 {
     child->reported_state = status->state;
     shared_string_set(&child->reported_reason, status->reason != NULL ? status->reason : "");
@@ -555,14 +555,14 @@ void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels
 
 /* An agent sends its labels at every registration. Unless they changed, keep the current ones,
  * which an operator may have edited. */
-static void take_agent_labels(struct node_record *node, Brood__StringEntry *const *labels,
-                              size_t count)
+static void update_agent_labels(struct node_record *node, Brood__StringEntry *const *labels,
+                                size_t count)
 {
-    g_autoptr(GString) said = g_string_new(NULL);
+    g_autoptr(GString) text = g_string_new(NULL);
     for (size_t i = 0; i < count; i++)
-        g_string_append_printf(said, "%s=%s\n", labels[i]->key, labels[i]->value);
-    if (g_strcmp0(said->str, node->agent_labels) == 0) return;
-    string_set(&node->agent_labels, said->str);
+        g_string_append_printf(text, "%s=%s\n", labels[i]->key, labels[i]->value);
+    if (g_strcmp0(text->str, node->agent_labels) == 0) return;
+    string_set(&node->agent_labels, text->str);
     node_set_labels(node, labels, count);
 }
 
@@ -579,7 +579,7 @@ struct node_record *node_copy(const struct node_record *node)
     return copy;
 }
 
-void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration)
+void node_copy_registration(struct node_record *node, const Brood__AgentRegistration *registration)
 {
     message_autofree Brood__AgentRegistration *old = node->registration;
     Brood__AgentRegistration kept = *registration;
@@ -591,7 +591,7 @@ void node_take_registration(struct node_record *node, const Brood__AgentRegistra
     kept.labels = old->labels;
     kept.n_labels = old->n_labels;
     node->registration = message_copy(&kept.base);
-    take_agent_labels(node, registration->labels, registration->n_labels);
+    update_agent_labels(node, registration->labels, registration->n_labels);
 }
 
 bool node_is_gone(const struct node_record *node)

@@ -20,7 +20,7 @@ void child_compact(struct child_record *child, struct string_cache *strings);
 /* Replaces `rare`, and takes ownership of the message. */
 void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 /* Copies what an agent reported: state, pid, ports, last exit and so on. */
-void child_take_status(struct child_record *child, const Brood__ChildStatus *status);
+void child_copy_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
 /* Sets a copy of `prefetch`; NULL ends it. */
@@ -36,7 +36,7 @@ const char *child_check_invariants(const struct child_record *child);
 
 struct node_record *node_new(const char *name);
 struct node_record *node_copy(const struct node_record *node);
-void node_take_registration(struct node_record *node, const Brood__AgentRegistration *registration);
+void node_copy_registration(struct node_record *node, const Brood__AgentRegistration *registration);
 void node_set_reason(struct node_record *node, const char *reason); /* clears claims_ignored */
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 

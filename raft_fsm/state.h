@@ -63,7 +63,7 @@ struct lineage {
 /* A node is fetching the artifacts of a child's newest generation. Owned by the child's record. */
 struct prefetch {
     struct spec *outgoing; /* of assigned_generation, which runs on */
-    uint64_t index;        /* when the node was asked */
+    uint64_t index;        /* when the fetch was requested */
     char *error;           /* why its last attempt failed, or NULL */
     bool done;             /* it has them, and a rollout decides when the child is stopped */
 };
@@ -118,7 +118,7 @@ struct child_record {
     const char *exit_signal;
     uint64_t exit_at_ms;
 
-    /* Caches of http/: JSON, set once, atomically; NULL until asked for. */
+    /* Caches of http/: JSON, set once, atomically; NULL until needed. */
     char *rendered_child, *rendered_name;
 
     char *name; /* right behind the record, so a search by name reads one cache line */
@@ -336,7 +336,7 @@ const Brood__ServerRecord *state_find_server(const struct state *state,
                                              uint64_t id); /* NULL: there is none */
 /* The HTTP addresses of the servers that have joined and are not leaving. For g_strfreev. */
 char **state_server_addresses(const struct state *state);
-/* The newest format that all servers understand, as far as they have said. */
+/* The newest format that all servers understand, as far as they have reported. */
 uint32_t state_known_format(const struct state *state);
 /* Above every id that a server has or ever had. */
 uint64_t state_next_server_id(const struct state *state);

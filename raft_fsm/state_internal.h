@@ -68,8 +68,8 @@ struct stray {
 GTree *strays_new(void);
 void state_add_stray(struct state *state, const char *name, const char *node, uint64_t epoch);
 /* An agent reports that a stray is dead, or cannot be killed. False: the status says neither. */
-bool state_take_stray_status(struct state *state, const char *node,
-                             const Brood__ChildStatus *status);
+bool state_apply_stray_status(struct state *state, const char *node,
+                              const Brood__ChildStatus *status);
 /* Forgets all strays of a node. The end of its lease is no reason to: held ones outlive it. */
 void state_end_strays(struct state *state, const char *node);
 /* Whether a held child may still run on this node from before a recovery. */

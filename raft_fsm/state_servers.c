@@ -54,10 +54,10 @@ char **state_server_addresses(const struct state *state)
 {
     size_t count = state_server_count(state);
     char **addresses = g_new0(char *, count + 1);
-    size_t taken = 0;
+    size_t used = 0;
     for (size_t i = 0; i < count; i++) {
         const Brood__ServerRecord *server = state_server(state, i);
-        if (!server->awaited && !server->leaving) addresses[taken++] = g_strdup(server->http);
+        if (!server->awaited && !server->leaving) addresses[used++] = g_strdup(server->http);
     }
     return addresses;
 }

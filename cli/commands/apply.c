@@ -105,7 +105,7 @@ static void add_children(cJSON *children, const cJSON *deployment)
     cJSON_ArrayForEach(step, json_member(deployment, "children"))
     {
         const char *name = json_string_or_empty(step, "name");
-        g_autofree char *surge_replica = g_strconcat(name, STAND_IN_SUFFIX, NULL);
+        g_autofree char *surge_replica = g_strconcat(name, SURGE_SUFFIX, NULL);
         const cJSON *failure = json_named(failing, name);
         if (failure == NULL) failure = json_named(failing, surge_replica);
         bool stuck = json_is(step, "state", "failed") || json_is(step, "state", "starting");

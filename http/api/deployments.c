@@ -22,7 +22,7 @@ static Brood__Deployment *summary_of(const struct deployment *deployment)
 {
     Brood__Deployment *message = message_copy(&deployment->head->base);
     message->has_done = message->has_total = true;
-    bool returns = deployment_returns(deployment);
+    bool returns = deployment_is_rollback(deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
         message->done += deployment->steps[i].state == STEP(DONE);
         message->total += !returns || deployment->steps[i].state != STEP(SKIPPED);

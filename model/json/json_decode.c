@@ -122,7 +122,7 @@ static bool decode_port(const cJSON *item, const struct json_path *path, void *m
     return true;
 }
 
-/* Its value, null, or the object that an answer shows. The error quotes nothing of the item. */
+/* Its value, null, or the object that a response shows. The error quotes nothing of the item. */
 static bool decode_secret(const cJSON *item, const struct json_path *path, Brood__Secret **secret,
                           struct fault *fault)
 {
@@ -202,7 +202,7 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
         if (message != NULL) *(ProtobufCMessage **)member = message;
         return message != NULL;
     }
-    case PROTOBUF_C_TYPE_BYTES: break; /* hidden: never asked for */
+    case PROTOBUF_C_TYPE_BYTES: break; /* hidden: never requested */
     }
     g_assert_not_reached();
 }

@@ -192,7 +192,7 @@ static void put_value(struct text *text, const ProtobufCFieldDescriptor *field, 
     case PROTOBUF_C_TYPE_MESSAGE:
         put_message(text, *(const ProtobufCMessage *const *)value);
         return;
-    case PROTOBUF_C_TYPE_BYTES: break; /* hidden: never asked for */
+    case PROTOBUF_C_TYPE_BYTES: break; /* hidden: never requested */
     }
     g_assert_not_reached();
 }
@@ -295,13 +295,13 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
         put_string(text, value);
         return;
     }
-    bool terse = text->for_agent && text->size > 0;
+    bool omits_unset = text->for_agent && text->size > 0;
     char before = '{';
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         if (json_field_hidden(field) || is_absent_value(field, message)) continue;
         /* Defaults are written out: those of an agent of another release may differ. */
-        if (terse && field->default_value == NULL && !is_set(field, message)) continue;
+        if (omits_unset && field->default_value == NULL && !is_set(field, message)) continue;
         put_key(text, before, field->name);
         before = ',';
         put_field(text, field, message);

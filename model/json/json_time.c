@@ -13,8 +13,8 @@ void json_format_time(uint64_t at_ms, char text[25])
     utc_format(MIN(at_ms, LAST_MS), text);
 }
 
-/* Reads `count` digits and then the character `after` (NUL: none is asked for), and moves on. */
-static bool take_digits(const char **text, int count, char after, unsigned *value)
+/* Reads `count` digits and then the character `after` (NUL: none is required), and moves on. */
+static bool parse_digits(const char **text, int count, char after, unsigned *value)
 {
     *value = 0;
     for (int i = 0; i < count; i++, (*text)++) {
@@ -25,7 +25,7 @@ static bool take_digits(const char **text, int count, char after, unsigned *valu
     return *(*text)++ == after;
 }
 
-static bool take_fraction(const char **text, unsigned *ms)
+static bool parse_milliseconds(const char **text, unsigned *ms)
 {
     *ms = 0;
     if (**text != '.') return true;
@@ -36,14 +36,14 @@ static bool take_fraction(const char **text, unsigned *ms)
     return true;
 }
 
-static bool take_offset(const char **text, int64_t *offset_minutes)
+static bool parse_offset(const char **text, int64_t *offset_minutes)
 {
     char sign = *(*text)++;
     *offset_minutes = 0;
     if (sign == 'Z' || sign == 'z') return **text == '\0';
     unsigned hours, minutes;
     if (sign != '+' && sign != '-') return false;
-    if (!take_digits(text, 2, ':', &hours) || !take_digits(text, 2, '\0', &minutes)) return false;
+    if (!parse_digits(text, 2, ':', &hours) || !parse_digits(text, 2, '\0', &minutes)) return false;
     if (hours > 23 || minutes > 59 || **text != '\0') return false;
     *offset_minutes = (int64_t)(hours * 60 + minutes);
     if (sign == '-') *offset_minutes = -*offset_minutes;
@@ -54,15 +54,15 @@ bool json_parse_time(const char *text, uint64_t *at_ms)
 {
     unsigned year, month, day, hour, minute, second, ms;
     int64_t offset_minutes;
-    if (!take_digits(&text, 4, '-', &year) || !take_digits(&text, 2, '-', &month) ||
-        !take_digits(&text, 2, '\0', &day)) {
+    if (!parse_digits(&text, 4, '-', &year) || !parse_digits(&text, 2, '-', &month) ||
+        !parse_digits(&text, 2, '\0', &day)) {
         return false;
     }
     if (*text != 'T' && *text != 't') return false;
     text++;
-    if (!take_digits(&text, 2, ':', &hour) || !take_digits(&text, 2, ':', &minute) ||
-        !take_digits(&text, 2, '\0', &second) || !take_fraction(&text, &ms) ||
-        !take_offset(&text, &offset_minutes)) {
+    if (!parse_digits(&text, 2, ':', &hour) || !parse_digits(&text, 2, ':', &minute) ||
+        !parse_digits(&text, 2, '\0', &second) || !parse_milliseconds(&text, &ms) ||
+        !parse_offset(&text, &offset_minutes)) {
         return false;
     }
     if (!g_date_valid_dmy((GDateDay)day, (GDateMonth)month, (GDateYear)year)) return false;

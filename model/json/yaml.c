@@ -20,9 +20,9 @@ struct reader {
     GError **error;
 };
 
-static cJSON *refuse(struct reader *reader, const yaml_node_t *node, const char *sentence)
+static cJSON *refuse(struct reader *reader, const yaml_node_t *node, const char *text)
 {
-    error_set(reader->error, ERROR_INVALID, "line %zu: %s", node->start_mark.line + 1, sentence);
+    error_set(reader->error, ERROR_INVALID, "line %zu: %s", node->start_mark.line + 1, text);
     return NULL;
 }
 

@@ -38,8 +38,8 @@ char *replicas_name(const Brood__Replicas *replicas, size_t i);
 char *replica_stem(const char *name, uint64_t *number);
 
 /* With start_first, "web.next" serves while "web" is replaced. */
-#define STAND_IN_SUFFIX ".next"
-/* Why a child can have no stand-in (static), or NULL. */
-const char *stand_in_obstacle(const Brood__ChildSpec *spec);
+#define SURGE_SUFFIX ".next"
+/* Why a child can have no surge replica (static), or NULL. */
+const char *surge_obstacle(const Brood__ChildSpec *spec);
 
 #endif

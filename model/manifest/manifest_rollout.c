@@ -27,13 +27,13 @@ char *replica_stem(const char *name, uint64_t *number)
     return g_strndup(name, (gsize)(dash + 1 - name));
 }
 
-const char *stand_in_obstacle(const Brood__ChildSpec *spec)
+const char *surge_obstacle(const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_ports; i++)
         if (spec->ports[i]->value != 0) return "it has a fixed port";
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";
-    if (strlen(spec->name) + strlen(STAND_IN_SUFFIX) > LIMIT_NAME_SIZE)
-        return "its name is too long with '" STAND_IN_SUFFIX "'";
+    if (strlen(spec->name) + strlen(SURGE_SUFFIX) > LIMIT_NAME_SIZE)
+        return "its name is too long with '" SURGE_SUFFIX "'";
     return NULL;
 }
 
@@ -114,7 +114,7 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     bool inherits = update != NULL && update->start_first &&
                     entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
-    const char *obstacle = stand_in_obstacle(entry->spec);
+    const char *obstacle = surge_obstacle(entry->spec);
     if (supervisor != NULL && supervisor->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE)
         obstacle = "a crash of the second would restart its siblings";
     if (obstacle != NULL) {

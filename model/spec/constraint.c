@@ -33,7 +33,7 @@ static const char *take_label(const char *text, struct constraint *constraint)
 }
 
 /* Without blanks around it; false when nothing is left, or more than fits. */
-static bool take_value(const char *text, struct constraint *constraint)
+static bool parse_value(const char *text, struct constraint *constraint)
 {
     text = skip_blanks(text);
     size_t size = strlen(text);
@@ -50,10 +50,10 @@ static bool take_value(const char *text, struct constraint *constraint)
 }
 
 /* "in (a, b)": `text` begins behind the "in". None of the list may be empty. */
-static bool take_list(const char *text, struct constraint *constraint)
+static bool parse_list(const char *text, struct constraint *constraint)
 {
     text = skip_blanks(text);
-    if (*text != '(' || !take_value(text + 1, constraint)) return false;
+    if (*text != '(' || !parse_value(text + 1, constraint)) return false;
     size_t size = strlen(constraint->value);
     if (constraint->value[size - 1] != ')') return false;
     constraint->value[size - 1] = '\0';
@@ -72,16 +72,16 @@ static const struct operator_form {
     {">=", CONSTRAINT_AT_LEAST}, {"<", CONSTRAINT_LESS},       {">", CONSTRAINT_MORE},
 };
 
-static bool take_operator(const char *text, struct constraint *constraint)
+static bool parse_operator(const char *text, struct constraint *constraint)
 {
     if (g_str_has_prefix(text, "in") && (is_blank(text[2]) || text[2] == '(')) {
         constraint->kind = CONSTRAINT_IN;
-        return take_list(text + 2, constraint);
+        return parse_list(text + 2, constraint);
     }
     for (size_t i = 0; i < G_N_ELEMENTS(operators); i++) {
         if (!g_str_has_prefix(text, operators[i].text)) continue;
         constraint->kind = operators[i].kind;
-        return take_value(text + strlen(operators[i].text), constraint);
+        return parse_value(text + strlen(operators[i].text), constraint);
     }
     return false;
 }
@@ -96,7 +96,7 @@ bool constraint_parse(const char *text, struct constraint *constraint)
     }
     text = take_label(text, &parsed);
     if (text == NULL) return false;
-    if (*text != '\0' && (parsed.kind == CONSTRAINT_ABSENT || !take_operator(text, &parsed)))
+    if (*text != '\0' && (parsed.kind == CONSTRAINT_ABSENT || !parse_operator(text, &parsed)))
         return false;
     *constraint = parsed;
     return true;

@@ -108,7 +108,7 @@ static const char *const fixed_at_start[] = {
 static const char *const descriptive[] = {"description", "owner", "groups", "meta",
                                           "retain_ms",   "logs",  NULL};
 
-/* What the process was told of its watchdog: WATCHDOG_USEC; 0: there is none. */
+/* The watchdog time that the process was given: WATCHDOG_USEC; 0: there is none. */
 static int64_t watchdog_ms(const Brood__ChildSpec *spec)
 {
     const Brood__Health *health = spec->health;

@@ -1,4 +1,4 @@
-/* spec_privilege.h — does a spec ask more of a node than its `user` could do there? Pure. */
+/* spec_privilege.h — does a spec require more of a node than its `user` could do there? Pure. */
 #ifndef BROOD_MODEL_SPEC_SPEC_PRIVILEGE_H
 #define BROOD_MODEL_SPEC_SPEC_PRIVILEGE_H
 

@@ -51,7 +51,7 @@ static struct hook_list hook_list(const Brood__ChildSpec *spec, size_t number)
     return lists[number];
 }
 
-/* ---------------------------------------------------------------- questions */
+/* ------------------------------------------------------------------ queries */
 
 bool spec_needs_runner(const Brood__ChildSpec *spec)
 {

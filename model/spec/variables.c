@@ -44,7 +44,7 @@ static const char *take_bare(const char *at, GString *value)
     return at;
 }
 
-static const char *take_value(const char *at, GString *value)
+static const char *parse_value(const char *at, GString *value)
 {
     for (at += strspn(at, BLANKS); is_among(*at, "'\""); at += strspn(at, BLANKS))
         at = take_quoted(at, value);
@@ -65,7 +65,7 @@ void variables_parse(GHashTable *variables, const char *text)
         if (*at != '=') continue;
         g_autofree char *name = g_strchomp(g_strndup(line, (size_t)(at - line)));
         g_autoptr(GString) value = g_string_new(NULL);
-        at = take_value(at + 1, value);
+        at = parse_value(at + 1, value);
         if (is_name(name))
             g_hash_table_replace(variables, g_steal_pointer(&name), g_strdup(value->str));
     }

@@ -46,7 +46,7 @@ void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct
 bool check_not_removing(const struct child_record *child, const char *field, struct fault *fault);
 /* Stops the child, and removes its record as soon as its processes are gone. */
 void child_remove(struct state *state, const struct child_record *child);
-/* Asks the agent to stop the assignment. */
+/* Requests that the agent stop the assignment. */
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
 /* Derives an assigned child's state and reason from its node, its assignment and the last
  * report. */
@@ -117,18 +117,18 @@ void sibling_restarts_advance(struct state *state);
 #define REASON_STOPPED "it was asked to stop"
 #define MOVE_REASON_MOVE "it is being moved"
 #define MOVE_REASON_DRAIN "its node is being drained"
-/* Begins to move the child off its node: asks the process for its state if possible, or else asks
- * the agent to stop it. `deadline_ms` covers both steps; -1 uses the spec's times. With `leaves`,
+/* Begins to move the child off its node: requests the process's state if possible, or else
+ * stops it. `deadline_ms` covers both steps; -1 uses the spec's times. With `leaves`,
  * the child cannot choose to stay. */
 void child_move_away(struct state *state, struct child_record *next, const char *reason,
                      int64_t deadline_ms, bool leaves);
-/* Does the status say anything new of the hand-off? */
-bool handoff_is_news(const struct child_record *child, const Brood__ChildStatus *status);
+/* Whether the status changes the hand-off. */
+bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 /* Apply the hand-off part of a status, for an assignment that continues and for one that ends. */
-void handoff_take_status(struct state *state, struct child_record *next,
-                         const Brood__ChildStatus *status);
-void handoff_take_end(struct state *state, struct child_record *next,
-                      const Brood__ChildStatus *status);
+void handoff_apply_status(struct state *state, struct child_record *next,
+                          const Brood__ChildStatus *status);
+void handoff_apply_end(struct state *state, struct child_record *next,
+                       const Brood__ChildStatus *status);
 /* Cancels a pending request for the child's state. */
 void handoff_give_up(struct state *state, struct child_record *next, const char *why);
 /* Discards the state that waits for the next process. */
@@ -139,12 +139,12 @@ void handoff_drop_state(struct state *state, struct child_record *next, const ch
 /* Begins a prefetch if the child runs and gets other artifacts; otherwise ends the one it has. */
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after);
-bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus *status);
-void prefetch_take_status(struct state *state, struct child_record *next,
-                          const Brood__ChildStatus *status);
+bool prefetch_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
+void prefetch_apply_status(struct state *state, struct child_record *next,
+                           const Brood__ChildStatus *status);
 bool prefetch_has_failed(const struct child_record *child);
 /* Has the node try again now. */
-void prefetch_again(struct state *state, const struct child_record *child);
+void prefetch_retry(struct state *state, const struct child_record *child);
 /* The reason to show during a prefetch. For g_free. */
 char *prefetch_reason(const struct child_record *child);
 /* If `before` has run well, its node is to keep its files for a return to it. */
@@ -172,8 +172,9 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
 /* Whether `live` is an overlapping older epoch, which may hand over its state before it is
  * killed. */
 bool overlap_conflicts(const struct state *state, const char *node, const Brood__LiveChild *live);
-/* Applies the answer or the end of an overlapping epoch. False if the status is neither. */
-bool overlap_take_answer(struct state *state, const char *node, const Brood__ChildStatus *status);
+/* Applies the response or the end of an overlapping epoch. False if the status is neither. */
+bool overlap_apply_response(struct state *state, const char *node,
+                            const Brood__ChildStatus *status);
 /* The reason to show for a running child that may overlap, or NULL. For g_free. */
 char *overlap_reason(const struct child_record *child);
 
@@ -203,25 +204,25 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
 void apply_settle_era(struct state *state, const Brood__SettleEra *command,
                       struct apply_result *result);
 /* An agent may have heard of a later revision than was thought possible. */
-void era_rise_above(struct state *state, const Brood__AgentRegistration *registration);
+void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration);
 /* The first registration of a node in this era: what is assigned to it and does not live there is
  * released. */
-void era_take_children(struct state *state, const char *node,
-                       const Brood__AgentRegistration *registration);
-/* What the node is told to kill must be dead before it is started anywhere. Without `may_add`, only
+void era_reconcile_children(struct state *state, const char *node,
+                            const Brood__AgentRegistration *registration);
+/* What the node has to kill must be dead before it is started anywhere. Without `may_add`, only
  * those that are strays already. */
-void era_take_strays(struct state *state, const char *node,
-                     const Brood__AgentRegistration *registration,
-                     const Brood__AgentRegistered *answer, bool may_add);
+void era_record_strays(struct state *state, const char *node,
+                       const Brood__AgentRegistration *registration,
+                       const Brood__AgentRegistered *response, bool may_add);
 
-/* ---- assignments.c: what the leader and the agents say of placements */
+/* ---- assignments.c: what the leader and the agents report of placements */
 bool check_report(const struct state *state, const Brood__Report *command,
                   struct apply_result *result);
 void apply_assign(struct state *state, const Brood__Assign *command, struct apply_result *result);
 void apply_report(struct state *state, const Brood__Report *command, struct apply_result *result);
 /* Ends an assignment whose processes are gone. What happens next depends on why. */
 enum release_reason {
-    RELEASE_ENDED,     /* the agent said so, in `status` */
+    RELEASE_ENDED,     /* the agent reported it, in `status` */
     RELEASE_NODE_LOST, /* the lease is over */
     RELEASE_NODE_GONE, /* its node rebooted, left, or was confirmed dead */
     RELEASE_NOT_FOUND, /* after a recovery, its agent does not have it */

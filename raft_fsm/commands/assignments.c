@@ -34,10 +34,10 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     next->rare->ended_at_ms = state->at_ms;
     /* A temporary child runs once, and its record expires. */
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
-    g_autofree char *sentence =
+    g_autofree char *text =
         stays ? g_strdup_printf("%s; 'brood restart %s' tries again", reason, next->name)
               : g_strdup(reason);
-    shared_string_set(&next->reason, sentence);
+    shared_string_set(&next->reason, text);
     string_set(&next->rare->given_up, NULL);
 }
 
@@ -119,8 +119,8 @@ static void release_by_status(struct state *state, struct child_record *next,
             release_to_restart(state, next, MAX(ends, 1), consequence);
             return;
         }
-        g_autofree char *sentence = child_tried_reason(next, reason);
-        child_give_up(state, next, sentence);
+        g_autofree char *text = child_tried_reason(next, reason);
+        child_give_up(state, next, text);
         return;
     }
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && next->incarnation > 0) {
@@ -140,8 +140,8 @@ static void release_with_node(struct state *state, struct child_record *next,
         node);
     next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-        g_autofree char *sentence = g_strconcat(reason, ", and it is temporary", NULL);
-        child_give_up(state, next, sentence);
+        g_autofree char *text = g_strconcat(reason, ", and it is temporary", NULL);
+        child_give_up(state, next, text);
         return;
     }
     next->state = BROOD__CHILD_STATE__LOST;
@@ -197,7 +197,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
     }
 }
 
-static const char *hook_trouble(const Brood__ChildStatus *status)
+static const char *hook_error(const Brood__ChildStatus *status)
 {
     return status != NULL && status->runner != NULL ? status->runner->hook_trouble : NULL;
 }
@@ -209,15 +209,15 @@ static void note_outcomes(struct state *state, const struct child_record *child,
 {
     if (status == NULL) return;
     if (status->reloaded_index > child->rare->reloaded_index) {
-        const char *trouble = status->reload_trouble;
-        state_note_child(state, child, trouble != NULL ? "reload_failed" : "reloaded",
-                         trouble != NULL ? trouble : "");
+        const char *error = status->reload_trouble;
+        state_note_child(state, child, error != NULL ? "reload_failed" : "reloaded",
+                         error != NULL ? error : "");
     }
     if (status->last_exit == NULL ||
         (child->has_exit && child->exit_at_ms == status->last_exit->at))
         return;
-    if (hook_trouble(status) != NULL)
-        state_note_child(state, child, "hook_failed", hook_trouble(status));
+    if (hook_error(status) != NULL)
+        state_note_child(state, child, "hook_failed", hook_error(status));
     if (status->stop_trouble == NULL) return;
     state->kills += 1;
     state_note_child(state, child, "killed", status->stop_trouble);
@@ -225,12 +225,13 @@ static void note_outcomes(struct state *state, const struct child_record *child,
 
 static void release_stopped(struct child_record *next, const Brood__ChildStatus *status)
 {
-    const char *trouble = status != NULL ? status->stop_trouble : NULL;
-    const char *but = trouble != NULL ? trouble : hook_trouble(status);
-    g_autofree char *reason = g_strconcat(REASON_STOPPED, but != NULL ? ", but " : NULL, but, NULL);
+    const char *error = status != NULL ? status->stop_trouble : NULL;
+    const char *warning = error != NULL ? error : hook_error(status);
+    g_autofree char *reason =
+        g_strconcat(REASON_STOPPED, warning != NULL ? ", but " : NULL, warning, NULL);
     next->state = BROOD__CHILD_STATE__STOPPED;
-    next->failure = trouble != NULL ? BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT
-                                    : BROOD__CHILD_STATUS__FAILURE__NONE;
+    next->failure = error != NULL ? BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT
+                                  : BROOD__CHILD_STATUS__FAILURE__NONE;
     shared_string_set(&next->reason, reason);
     string_set(&next->rare->given_up, NULL);
     next->rare->stopped_by_supervisor = false;
@@ -245,8 +246,8 @@ static struct child_record *without_node(struct state *state, const struct child
     *ends = 0;
     if (status != NULL) {
         *ends = child_note_ends(next, child, status);
-        child_take_status(next, status);
-        handoff_take_end(state, next, status);
+        child_copy_status(next, status);
+        handoff_apply_end(state, next, status);
     }
     handoff_give_up(state, next, "its node was lost before it answered");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
@@ -377,7 +378,7 @@ static bool same_ports(const struct child_record *child, const Brood__ChildStatu
     return true;
 }
 
-static bool says_nothing_new(const struct child_record *child, const Brood__ChildStatus *status)
+static bool is_unchanged(const struct child_record *child, const Brood__ChildStatus *status)
 {
     return child->reported_state == status->state && child->incarnation == status->incarnation &&
            child->pid == status->pid && child->ready == status->ready &&
@@ -397,8 +398,9 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         status->name != NULL ? state_child(state, status->name) : NULL;
     if (child == NULL || child->node == NULL || strcmp(child->node, node) != 0 ||
         child->epoch != status->epoch) {
-        bool over = state_take_stray_status(state, node, status);
-        return overlap_take_answer(state, node, status) || over; /* of an assignment that is over */
+        bool over = state_apply_stray_status(state, node, status);
+        return overlap_apply_response(state, node, status) ||
+               over; /* of an assignment that is over */
     }
     /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only
      * once. */
@@ -407,14 +409,14 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         return true;
     }
     if (status->incarnation < child->incarnation) return false; /* older than what is known */
-    bool hands_over = handoff_is_news(child, status);
-    bool says_nothing = says_nothing_new(child, status);
-    if (says_nothing && !hands_over && !prefetch_is_news(child, status)) return false;
+    bool hands_over = handoff_has_changes(child, status);
+    bool unchanged = is_unchanged(child, status);
+    if (unchanged && !hands_over && !prefetch_has_changes(child, status)) return false;
     note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
-    child_take_status(next, status);
+    child_copy_status(next, status);
     if (!next->want_down) limit = child_count_restarts(state, next, ends);
     if (limit != RESTARTS_KEPT) {
         shared_string_set(&next->reason, next->rare->given_up);
@@ -422,11 +424,11 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     } else {
         child_settle(state, next);
     }
-    handoff_take_status(state, next, status);
-    prefetch_take_status(state, next, status);
+    handoff_apply_status(state, next, status);
+    prefetch_apply_status(state, next, status);
     bool moves = next->want_down && !child->want_down;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
-    state_store_child(state, next, says_nothing && !moves ? NULL : type);
+    state_store_child(state, next, unchanged && !moves ? NULL : type);
     if (limit == RESTARTS_STOP_ALL)
         supervisor_stop_all(state, next->spec->supervisor, next->rare->given_up);
     return true;
@@ -507,7 +509,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             child->generation != item->generation || child->modify_index != item->decided_at ||
             child->rare->ended_at_ms != 0 || child->rare->turn == TURN(WAITS)) {
-            continue; /* decided on stale state; the leader looks at the child again */
+            continue; /* decided on stale state; the leader decides again */
         }
         if (item->node != NULL) {
             if (!may_assign(state, item) || !state_may_place(state, child, NULL, 0)) continue;

@@ -1,4 +1,4 @@
-/* children.c — what an operator asks of a child: put, start, stop, restart, move, signal,
+/* children.c — an operator's requests for a child: put, start, stop, restart, move, signal,
  * remove. */
 #include "base/message.h"
 #include "model/arena.h"

@@ -92,7 +92,7 @@ static bool has(GHashTable *table, const char *name, uint64_t epoch)
 }
 
 /* The agent may hold a version of the assignment from after the copy. A new index overrides it. */
-static void say_again(struct state *state, const struct child_record *child)
+static void resend_assignment(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
     next->wanted_index = state->revision;
@@ -111,8 +111,8 @@ static void release_missing(struct state *state, const struct child_record *chil
     child_release(state, state_child(state, child->name), RELEASE_NOT_FOUND, NULL);
 }
 
-void era_take_children(struct state *state, const char *node,
-                       const Brood__AgentRegistration *registration)
+void era_reconcile_children(struct state *state, const char *node,
+                            const Brood__AgentRegistration *registration)
 {
     const Brood__AgentPast *past = registration->past;
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
@@ -124,21 +124,21 @@ void era_take_children(struct state *state, const char *node,
         /* Keep a child that runs, or whose end is still to be reported. One in back-off may have
          * been started elsewhere since. */
         if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))
-            say_again(state, child);
+            resend_assignment(state, child);
         else release_missing(state, child);
     }
 }
 
-void era_take_strays(struct state *state, const char *node,
-                     const Brood__AgentRegistration *registration,
-                     const Brood__AgentRegistered *answer, bool may_add)
+void era_record_strays(struct state *state, const char *node,
+                       const Brood__AgentRegistration *registration,
+                       const Brood__AgentRegistered *response, bool may_add)
 {
     if (state->era.number == 1) return;
     const Brood__AgentPast *past = registration->past; /* without it, kills are not reported */
     g_autoptr(GHashTable) idle = past != NULL ? by_name(past->idle, past->n_idle) : NULL;
     g_autoptr(GPtrArray) strays = g_ptr_array_new();
-    for (size_t i = 0; past != NULL && i < answer->n_kill; i++) {
-        Brood__LiveChild *live = answer->kill[i];
+    for (size_t i = 0; past != NULL && i < response->n_kill; i++) {
+        Brood__LiveChild *live = response->kill[i];
         if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
         const struct stray stray = {.name = live->name, .node = (char *)node, .epoch = live->epoch};
         if (may_add || g_tree_lookup(state->strays, &stray) != NULL) g_ptr_array_add(strays, live);
@@ -150,7 +150,7 @@ void era_take_strays(struct state *state, const char *node,
     }
 }
 
-void era_rise_above(struct state *state, const Brood__AgentRegistration *registration)
+void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration)
 {
     uint64_t newest = registration->past != NULL ? registration->past->newest_index : 0;
     /* The lost history went on after this agent last heard of it, so the margin is needed again. */

@@ -1,13 +1,13 @@
-/* handoff.c — a child that moves hands over its state. Its answer is kept in the replicated state,
- * safe from any crash, until the next process of that name has received it. */
+/* handoff.c — a child that moves hands over its state. Its response is kept in the replicated
+ * state, safe from any crash, until the next process of that name has received it. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-/* At most half of a drain's deadline is for the answer; the rest is for the stop. */
+/* At most half of a drain's deadline is for the response; the rest is for the stop. */
 #define SHARE_OF_DEADLINE 2
 
-static bool may_be_asked(const struct child_record *child, int64_t deadline_ms)
+static bool can_hand_off(const struct child_record *child, int64_t deadline_ms)
 {
     return child->spec->channel && child->spec->handoff_timeout_ms > 0 && deadline_ms != 0 &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
@@ -46,7 +46,7 @@ void child_move_away(struct state *state, struct child_record *next, const char 
         next->rare->handoff_leaves |= leaves;
         return;
     }
-    if (next->rare->handoff_index != 0 || !may_be_asked(next, deadline_ms)) {
+    if (next->rare->handoff_index != 0 || !can_hand_off(next, deadline_ms)) {
         shared_string_set(&next->reason, reason);
         child_want_down(state, next, deadline_ms);
         return;
@@ -62,7 +62,7 @@ void child_move_away(struct state *state, struct child_record *next, const char 
     state_note_child(state, next, "handoff_begun", reason);
 }
 
-static void stop_asked(struct state *state, struct child_record *next)
+static void stop_after_handoff(struct state *state, struct child_record *next)
 {
     int64_t stop_ms = next->rare->handoff_stop_ms;
     bool drains = next->rare->handoff_leaves && state_node(state, next->node)->draining;
@@ -81,12 +81,12 @@ static void stay(struct state *state, struct child_record *next)
     state_note_child(state, next, "handoff_ignored", next->rare->handoff_error);
 }
 
-static void take_answer(struct state *state, struct child_record *next,
-                        const Brood__HandoffResponse *answer)
+static void apply_response(struct state *state, struct child_record *next,
+                           const Brood__HandoffResponse *response)
 {
-    Brood__HandoffResponse__Kind kind = answer->kind;
-    const char *type = "handoff_failed", *reason = answer->reason;
-    size_t size = answer->state != NULL ? strlen(answer->state) : 0;
+    Brood__HandoffResponse__Kind kind = response->kind;
+    const char *type = "handoff_failed", *reason = response->reason;
+    size_t size = response->state != NULL ? strlen(response->state) : 0;
     if (kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME &&
         (size == 0 || size > LIMIT_HANDOFF_BYTES)) {
         reason = "its state is missing or too large";
@@ -100,7 +100,7 @@ static void take_answer(struct state *state, struct child_record *next,
     case BROOD__HANDOFF_RESPONSE__KIND__RESUME:
         type = "handoff_exported";
         reason = NULL;
-        child_set_handoff_state(next, answer->state, state->revision);
+        child_set_handoff_state(next, response->state, state->revision);
         break;
     case BROOD__HANDOFF_RESPONSE__KIND__RESTART:
         type = "handoff_restart";
@@ -113,13 +113,13 @@ static void take_answer(struct state *state, struct child_record *next,
         break;
     default: break;
     }
-    stop_asked(state, next);
+    stop_after_handoff(state, next);
     state_note_child(state, next, type, reason);
 }
 
 /* A process that is already moving again got the state too late to pass it on, so the state is kept
  * for the next one. */
-static void take_delivery(struct state *state, struct child_record *next, uint64_t index)
+static void apply_delivery(struct state *state, struct child_record *next, uint64_t index)
 {
     bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (next->handoff_state == NULL || index != next->rare->handoff_state_index || moves_on) return;
@@ -128,42 +128,42 @@ static void take_delivery(struct state *state, struct child_record *next, uint64
     state_note_child(state, next, "handoff_delivered", NULL);
 }
 
-static bool is_answer(const struct child_record *child, const Brood__ChildStatus *status)
+static bool is_response(const struct child_record *child, const Brood__ChildStatus *status)
 {
     return child->rare->handoff_index != 0 && status->handoff != NULL &&
            status->handoff->index == child->rare->handoff_index;
 }
 
-bool handoff_is_news(const struct child_record *child, const Brood__ChildStatus *status)
+bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
     bool waits = child->handoff_state != NULL;
-    return is_answer(child, status) ||
+    return is_response(child, status) ||
            (waits && status->handoff_delivered == child->rare->handoff_state_index) ||
            (waits && status->handoff_trouble != NULL &&
             g_strcmp0(child->rare->handoff_error, status->handoff_trouble) != 0);
 }
 
-void handoff_take_status(struct state *state, struct child_record *next,
-                         const Brood__ChildStatus *status)
+void handoff_apply_status(struct state *state, struct child_record *next,
+                          const Brood__ChildStatus *status)
 {
-    if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
+    if (status->has_handoff_delivered) apply_delivery(state, next, status->handoff_delivered);
     if (next->handoff_state != NULL && status->handoff_trouble != NULL &&
         g_strcmp0(next->rare->handoff_error, status->handoff_trouble) != 0) {
         string_set(&next->rare->handoff_error, status->handoff_trouble);
         state_note_child(state, next, "handoff_failed", status->handoff_trouble);
     }
-    if (is_answer(next, status)) take_answer(state, next, status->handoff);
+    if (is_response(next, status)) apply_response(state, next, status->handoff);
 }
 
-/* The process exited during the request. If it answered first, the exit counts as the stop. */
-void handoff_take_end(struct state *state, struct child_record *next,
-                      const Brood__ChildStatus *status)
+/* The process exited during the request. If it responded first, the exit counts as the stop. */
+void handoff_apply_end(struct state *state, struct child_record *next,
+                       const Brood__ChildStatus *status)
 {
-    if (status->has_handoff_delivered) take_delivery(state, next, status->handoff_delivered);
-    if (is_answer(next, status) &&
+    if (status->has_handoff_delivered) apply_delivery(state, next, status->handoff_delivered);
+    if (is_response(next, status) &&
         (status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME ||
          status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART)) {
-        take_answer(state, next, status->handoff);
+        apply_response(state, next, status->handoff);
     }
     handoff_give_up(state, next, "it ended before it answered");
 }

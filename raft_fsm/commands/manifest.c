@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool is_stand_in(const struct state *state, const char *name)
+static bool is_surge_replica(const struct state *state, const char *name)
 {
     const struct step *step = state_step(state, name);
     return step != NULL && strcmp(step->name, name) != 0;
@@ -32,7 +32,7 @@ static bool may_prune(const struct prune *prune, const struct child_record *chil
     const Brood__Release *release = prune->command->release;
     if (g_strcmp0(child->spec->owner, release->owner) != 0 ||
         child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
-        is_stand_in(prune->state, child->name))
+        is_surge_replica(prune->state, child->name))
         return false;
     if (g_strcmp0(child->spec->supervisor, prune->command->supervisor) == 0) return true;
     for (size_t i = 0; i < release->n_keep_supervisors; i++)
@@ -105,7 +105,7 @@ static bool check_children(const struct state *state, const Brood__ApplyManifest
     for (size_t i = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
         const struct child_record *old = state_child(state, spec->name);
-        if (is_stand_in(state, spec->name))
+        if (is_surge_replica(state, spec->name))
             return fault_set(&result->fault, FAULT_CONFLICT, "/children",
                              "'%s' is the stand-in of a rollout", spec->name);
         if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
@@ -228,7 +228,7 @@ static bool is_out_of_order(const struct state *state, const struct rank *had,
     return had->position != given->position && order_matters(state, had->supervisor);
 }
 
-/* Most children have the supervisor of the one before them, which need not be looked at again. */
+/* Most children have the supervisor of the one before them, which need not be checked again. */
 static bool repeats_supervisor(const Brood__ApplyManifest *command, size_t i)
 {
     return i > 0 &&

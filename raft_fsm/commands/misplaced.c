@@ -25,10 +25,10 @@ struct neighbours {
 
 static bool visit_neighbour(const struct child_record *other, void *data)
 {
-    struct neighbours *look = data;
-    look->found = other != look->child && g_strcmp0(other->node, look->child->node) == 0 &&
-                  apart_names(look->entry, other);
-    return !look->found;
+    struct neighbours *search = data;
+    search->found = other != search->child && g_strcmp0(other->node, search->child->node) == 0 &&
+                    apart_names(search->entry, other);
+    return !search->found;
 }
 
 /* The entry of apart_from that a child on the same node matches, or NULL. Scans the smaller set:
@@ -37,17 +37,17 @@ static const char *find_neighbour(const struct state *state, const struct child_
                                   const Brood__Placement *placement)
 {
     for (size_t i = 0; i < placement->n_apart_from; i++) {
-        struct neighbours look = {.child = child, .entry = placement->apart_from[i]};
-        const char *group = g_str_has_prefix(look.entry, "group:") ? look.entry + 6 : NULL;
-        const struct child_record *other = group == NULL ? state_child(state, look.entry) : NULL;
+        struct neighbours search = {.child = child, .entry = placement->apart_from[i]};
+        const char *group = g_str_has_prefix(search.entry, "group:") ? search.entry + 6 : NULL;
+        const struct child_record *other = group == NULL ? state_child(state, search.entry) : NULL;
         if (group == NULL) {
-            if (other != NULL) visit_neighbour(other, &look);
+            if (other != NULL) visit_neighbour(other, &search);
         } else if (state_member_count(state, group) < state_node_child_count(state, child->node)) {
-            state_each_member(state, group, NULL, visit_neighbour, &look);
+            state_each_member(state, group, NULL, visit_neighbour, &search);
         } else {
-            state_each_assigned(state, child->node, 0, visit_neighbour, &look);
+            state_each_assigned(state, child->node, 0, visit_neighbour, &search);
         }
-        if (look.found) return look.entry;
+        if (search.found) return search.entry;
     }
     return NULL;
 }
@@ -90,9 +90,9 @@ struct concerned {
 static bool collect(const struct child_record *child, void *data)
 {
     const struct concerned *concerned = data;
-    bool asks =
+    bool affected =
         concerned->change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
-    if ((asks || child->rare->misplaced != NULL) && !child->want_down)
+    if ((affected || child->rare->misplaced != NULL) && !child->want_down)
         g_ptr_array_add(concerned->children, child_ref(child));
     return true;
 }

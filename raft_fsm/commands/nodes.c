@@ -21,11 +21,11 @@ void node_settle_children(struct state *state, const char *node, bool newly_lost
 /* ------------------------------------------------------------ registration */
 
 /* How a registering agent relates to the one that holds the node's name. */
-enum kinship {
-    KIN_SUCCESSOR, /* the same agent or its replacement: it knows all that runs */
-    KIN_NONE,
-    KIN_COPY,  /* same id, but not a later start from the same data directory */
-    KIN_CLONE, /* a later start, but on another machine or at the same time */
+enum relation {
+    RELATION_SUCCESSOR, /* the same agent or its replacement: it knows all that runs */
+    RELATION_NONE,
+    RELATION_COPY,  /* same id, but not a later start from the same data directory */
+    RELATION_CLONE, /* a later start, but on another machine or at the same time */
 };
 
 static bool comes_after(const struct node_record *node,
@@ -41,29 +41,30 @@ static bool comes_after(const struct node_record *node,
 
 /* Within one boot, a lock allows one warden per data directory, and it has killed what its
  * predecessor left. After a reboot no process survives, provided that it is the same machine. */
-static enum kinship kinship_of(const struct state *state, const struct node_record *node,
-                               const Brood__RegisterNode *command)
+static enum relation relation_of(const struct state *state, const struct node_record *node,
+                                 const Brood__RegisterNode *command)
 {
     const Brood__AgentRegistration *registration = command->registration;
-    if (g_strcmp0(node->registration->id, registration->id) != 0) return KIN_NONE;
-    if (!comes_after(node, registration)) return KIN_COPY;
-    if (g_strcmp0(node->registration->boot_id, registration->boot_id) == 0) return KIN_SUCCESSOR;
+    if (g_strcmp0(node->registration->id, registration->id) != 0) return RELATION_NONE;
+    if (!comes_after(node, registration)) return RELATION_COPY;
+    if (g_strcmp0(node->registration->boot_id, registration->boot_id) == 0)
+        return RELATION_SUCCESSOR;
     bool same_machine = node->registration->machine == NULL ||
                         g_strcmp0(node->registration->machine, registration->machine) == 0;
     /* No agent renews the session that a recovery assigns. */
     bool heard = command->heard_since_boot && !state_node_is_awaited(state, node);
-    return same_machine && !heard ? KIN_SUCCESSOR : KIN_CLONE;
+    return same_machine && !heard ? RELATION_SUCCESSOR : RELATION_CLONE;
 }
 
-static const char *kinship_sentence(enum kinship kinship)
+static const char *relation_text(enum relation relation)
 {
-    switch (kinship) {
-    case KIN_SUCCESSOR:
-    case KIN_NONE: break;
-    case KIN_COPY:
+    switch (relation) {
+    case RELATION_SUCCESSOR:
+    case RELATION_NONE: break;
+    case RELATION_COPY:
         return "another start of this agent holds the name, from a copy of its data directory or "
                "a later one";
-    case KIN_CLONE:
+    case RELATION_CLONE:
         return "this agent holds the name on another machine: one of the two has a copy of its "
                "data directory";
     }
@@ -81,20 +82,21 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
         }
         return true;
     }
-    enum kinship kinship = kinship_of(state, node, command);
-    if (kinship == KIN_SUCCESSOR) return true;
+    enum relation relation = relation_of(state, node, command);
+    if (relation == RELATION_SUCCESSOR) return true;
     if (node->state != BROOD__NODE_STATE__NODE_LOST &&
         node->state != BROOD__NODE_STATE__NODE_LEFT) {
-        return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
-                         "%s (node '%s', id %s, at %s), and its lease may still run",
-                         kinship_sentence(kinship), node->name, node->registration->id,
-                         node->registration->address);
+        return fault_set(
+            &result->fault, FAULT_EXISTS, relation == RELATION_NONE ? "/id" : "/instance",
+            "%s (node '%s', id %s, at %s), and its lease may still run", relation_text(relation),
+            node->name, node->registration->id, node->registration->address);
     }
     if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
-        return fault_set(&result->fault, FAULT_EXISTS, kinship == KIN_NONE ? "/id" : "/instance",
+        return fault_set(&result->fault, FAULT_EXISTS,
+                         relation == RELATION_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), which may still run children: confirm that "
                          "it is dead, or choose another name",
-                         kinship_sentence(kinship), node->name, node->registration->id,
+                         relation_text(relation), node->name, node->registration->id,
                          node->registration->address);
     }
     return true;
@@ -107,31 +109,31 @@ static bool is_adopted(const struct state *state, const char *node, const Brood_
            child->epoch == live->epoch;
 }
 
-static Brood__AgentRegistered *registration_answer(const struct state *state,
-                                                   const Brood__RegisterNode *command)
+static Brood__AgentRegistered *registration_response(const struct state *state,
+                                                     const Brood__RegisterNode *command)
 {
     const Brood__AgentRegistration *registration = command->registration;
-    Brood__AgentRegistered *answer = message_new(&brood__agent_registered__descriptor);
-    answer->has_session = answer->has_index = answer->has_lease_ms = answer->has_kill_budget_ms =
-        true;
-    answer->session = answer->index = state->revision;
-    answer->lease_ms = state->lease_ms;
-    answer->kill_budget_ms = state->kill_budget_ms;
-    answer->adopt = g_new0(Brood__LiveChild *, registration->n_children + 1);
-    answer->kill = g_new0(Brood__LiveChild *, registration->n_children + 1);
-    answer->conflict = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    Brood__AgentRegistered *response = message_new(&brood__agent_registered__descriptor);
+    response->has_session = response->has_index = response->has_lease_ms =
+        response->has_kill_budget_ms = true;
+    response->session = response->index = state->revision;
+    response->lease_ms = state->lease_ms;
+    response->kill_budget_ms = state->kill_budget_ms;
+    response->adopt = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    response->kill = g_new0(Brood__LiveChild *, registration->n_children + 1);
+    response->conflict = g_new0(Brood__LiveChild *, registration->n_children + 1);
     for (size_t i = 0; i < registration->n_children; i++) {
         Brood__LiveChild *live = message_new(&brood__live_child__descriptor);
         live->name = g_strdup(registration->children[i]->name);
         MESSAGE_SET(live, epoch, registration->children[i]->epoch);
-        if (is_adopted(state, command->name, live)) answer->adopt[answer->n_adopt++] = live;
+        if (is_adopted(state, command->name, live)) response->adopt[response->n_adopt++] = live;
         else if (overlap_conflicts(state, command->name, live))
-            answer->conflict[answer->n_conflict++] = live;
-        else answer->kill[answer->n_kill++] = live;
+            response->conflict[response->n_conflict++] = live;
+        else response->kill[response->n_kill++] = live;
     }
-    answer->servers = state_server_addresses(state);
-    answer->n_servers = g_strv_length(answer->servers);
-    return answer;
+    response->servers = state_server_addresses(state);
+    response->n_servers = g_strv_length(response->servers);
+    return response;
 }
 
 /* Processes that the end of the lease did not kill: promise 1 is broken for these, by the
@@ -151,7 +153,7 @@ static void note_unkillable(struct state *state, const Brood__RegisterNode *comm
     }
 }
 
-/* On an open server there is nobody to distrust: whoever asks could also ask as an admin. */
+/* On an open server there is nobody to distrust: any caller could also act as an admin. */
 static bool caller_has_credentials(const struct state *state)
 {
     const Brood__Caller *caller = state->caller;
@@ -159,8 +161,8 @@ static bool caller_has_credentials(const struct state *state)
 }
 
 /* Labels and weight decide which children, and so which secrets, a node is given. */
-static void undo_claims(struct state *state, const struct node_record *old,
-                        struct node_record *next)
+static void reject_claims(struct state *state, const struct node_record *old,
+                          struct node_record *next)
 {
     const Brood__AgentRegistration *granted = old->registration, *claimed = next->registration;
     bool same = claimed->weight == granted->weight && claimed->n_labels == granted->n_labels;
@@ -199,8 +201,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     /* A node may have been stolen since it joined. So it chooses its labels once, and is believed
      * about the lost history once after each recovery. */
     bool distrusted = old != NULL && caller_has_credentials(state);
-    bool tells_past = !distrusted || awaited;
-    if (tells_past) era_rise_above(state, command->registration);
+    bool trusts_past = !distrusted || awaited;
+    if (trusts_past) era_raise_revision(state, command->registration);
     result->revision = state->revision;
     bool rebooted =
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
@@ -209,10 +211,10 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
     if (joins) string_set(&next->aside_reason, NULL);
-    node_take_registration(next, command->registration);
+    node_copy_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     node_set_reason(next, "");
-    if (distrusted) undo_claims(state, old, next);
+    if (distrusted) reject_claims(state, old, next);
     note_unkillable(state, command, next);
     next->session = state->revision;
     result->created = old == NULL;
@@ -224,14 +226,14 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         rebalance_on_join(state);
     }
     if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
-    else if (awaited) era_take_children(state, command->name, command->registration);
+    else if (awaited) era_reconcile_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
     node_settle_children(state, command->name, false);
     if (downgraded) stop_newer_children(state, command->name);
     result->node = node_ref(state_node(state, command->name));
-    result->registered = registration_answer(state, command);
-    era_take_strays(state, command->name, command->registration, result->registered, tells_past);
+    result->registered = registration_response(state, command);
+    era_record_strays(state, command->name, command->registration, result->registered, trusts_past);
 }
 
 /* ----------------------------------------------------------------- changes */

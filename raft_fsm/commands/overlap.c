@@ -69,28 +69,28 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
     }
 }
 
-bool overlap_take_answer(struct state *state, const char *node, const Brood__ChildStatus *status)
+bool overlap_apply_response(struct state *state, const char *node, const Brood__ChildStatus *status)
 {
     const struct child_record *child =
         status->name != NULL ? state_child(state, status->name) : NULL;
-    bool has_answered = status->conflict != NULL && status->conflict->index != 0;
+    bool has_responded = status->conflict != NULL && status->conflict->index != 0;
     if (child == NULL || status->epoch == 0 || child_overlap_on(child, node) != status->epoch ||
-        (!has_answered && !status->ended)) {
+        (!has_responded && !status->ended)) {
         return false;
     }
-    if (!has_answered) { /* it has ended before it was told */
+    if (!has_responded) { /* it has ended before it was notified */
         store_without(state, child, node);
         return true;
     }
-    const Brood__HandoffResponse *answer = status->conflict;
-    size_t size = answer->state != NULL ? strlen(answer->state) : 0;
-    bool has_state = answer->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME && size > 0 &&
+    const Brood__HandoffResponse *response = status->conflict;
+    size_t size = response->state != NULL ? strlen(response->state) : 0;
+    bool has_state = response->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME && size > 0 &&
                      size <= LIMIT_HANDOFF_BYTES;
-    const char *why = answer->reason != NULL ? answer->reason : "the older one had no state";
+    const char *why = response->reason != NULL ? response->reason : "the older one had no state";
     struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
     if (has_state && next->handoff_state == NULL) {
-        child_set_handoff_state(next, answer->state, state->revision);
+        child_set_handoff_state(next, response->state, state->revision);
         next->rare->handoff_conflict = true;
         next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;
         why = "the older one has handed its state over";

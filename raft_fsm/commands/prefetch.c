@@ -26,7 +26,7 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
     child_settle(state, next);
 }
 
-bool prefetch_is_news(const struct child_record *child, const Brood__ChildStatus *status)
+bool prefetch_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
     const struct prefetch *prefetch = child->prefetch;
     return prefetch != NULL && !prefetch->done && status->fetched == prefetch->index &&
@@ -46,10 +46,10 @@ static bool waits_for_rollout(const struct state *state, const struct child_reco
     return ended == NULL || ended->gradual;
 }
 
-void prefetch_take_status(struct state *state, struct child_record *next,
-                          const Brood__ChildStatus *status)
+void prefetch_apply_status(struct state *state, struct child_record *next,
+                           const Brood__ChildStatus *status)
 {
-    if (!prefetch_is_news(next, status)) return;
+    if (!prefetch_has_changes(next, status)) return;
     if (status->fetch_trouble == NULL && !waits_for_rollout(state, next)) {
         shared_string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
@@ -66,7 +66,7 @@ bool prefetch_has_failed(const struct child_record *child)
     return child->prefetch != NULL && child->prefetch->error != NULL;
 }
 
-void prefetch_again(struct state *state, const struct child_record *child)
+void prefetch_retry(struct state *state, const struct child_record *child)
 {
     struct child_record *next = child_copy(child);
     next->prefetch->index = next->wanted_index = state->revision;
@@ -78,13 +78,13 @@ void prefetch_again(struct state *state, const struct child_record *child)
 
 char *prefetch_reason(const struct child_record *child)
 {
-    const char *trouble = child->prefetch->error;
+    const char *error = child->prefetch->error;
     return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
                            child->assigned_generation,
-                           trouble != NULL         ? "because the new artifacts cannot be fetched: "
+                           error != NULL           ? "because the new artifacts cannot be fetched: "
                            : child->prefetch->done ? "until a rollout may stop it"
                                                    : "while the new artifacts are fetched",
-                           trouble != NULL ? trouble : "");
+                           error != NULL ? error : "");
 }
 
 void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before)

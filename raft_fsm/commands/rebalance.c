@@ -35,7 +35,7 @@ void apply_rebalance(struct state *state, const Brood__Rebalance *command,
         return;
     }
     if (state->rebalance_index == 0 || state->rebalance_index != command->request_index)
-        return; /* it was asked for again meanwhile */
+        return; /* it was requested again meanwhile */
     state->rebalance_index = 0;
     state->cluster_index = state->revision;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "rebalance_done", "rebalance", -1, -1,

@@ -64,15 +64,15 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
 {
     /* The program that has ended was replaced: its ends say nothing of the next one. */
     if (old->assigned_generation != old->generation) return 0;
-    uint32_t said = reported_ends(status);
-    uint32_t added = said > next->rare->ends ? said - next->rare->ends : 0;
+    uint32_t reported = reported_ends(status);
+    uint32_t added = reported > next->rare->ends ? reported - next->rare->ends : 0;
     if (status->limit_reached && added == 0 &&
         status->failure != BROOD__CHILD_STATUS__FAILURE__NONE) {
         added = 1; /* the start itself failed */
     }
     uint64_t ran = ran_ms(old, status);
     if (added <= 1 && ran > 0 && ran >= reset_after_ms(old->spec)) next->rare->streak = 0;
-    next->rare->ends = MAX(next->rare->ends, said);
+    next->rare->ends = MAX(next->rare->ends, reported);
     next->rare->streak = MIN(next->rare->streak + MIN(added, STREAK_MAX), STREAK_MAX);
     return added;
 }

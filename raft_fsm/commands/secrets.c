@@ -6,23 +6,23 @@
 #include "raft_fsm/deployments/deployments.h"
 #include <string.h>
 
-/* Whoever may write `asked` could also have written `other`, which has the same name. */
-static bool is_within_scope(const Brood__ChildSpec *asked, const struct spec *other)
+/* Whoever may write `requested` could also have written `other`, which has the same name. */
+static bool is_within_scope(const Brood__ChildSpec *requested, const struct spec *other)
 {
-    for (size_t i = 0; i < asked->n_groups; i++)
-        if (!spec_in_group(other, asked->groups[i])) return false;
-    return strcmp(asked->supervisor, other->supervisor) == 0;
+    for (size_t i = 0; i < requested->n_groups; i++)
+        if (!spec_in_group(other, requested->groups[i])) return false;
+    return strcmp(requested->supervisor, other->supervisor) == 0;
 }
 
 /* The spec whose secrets a write keeps; NULL for a new child. During a rollout that is the one on
  * its way, or the replicas would end up with different secrets. */
-static const struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *asked)
+static const struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *requested)
 {
-    const struct step *step = state_step(state, asked->name);
+    const struct step *step = state_step(state, requested->name);
     if (step != NULL && step->target != NULL && step->state != STEP(SKIPPED) &&
-        strcmp(step->name, asked->name) == 0 && is_within_scope(asked, step->target))
+        strcmp(step->name, requested->name) == 0 && is_within_scope(requested, step->target))
         return step->target;
-    const struct child_record *child = state_child(state, asked->name);
+    const struct child_record *child = state_child(state, requested->name);
     return child != NULL ? child->spec : NULL;
 }
 
@@ -53,15 +53,15 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
                            Brood__Command **merged, struct fault *fault)
 {
     size_t count;
-    Brood__ChildSpec **asked = secrets_specs_of(command, &count);
-    if (!touches_secrets(state, asked, count)) return true;
+    Brood__ChildSpec **requested = secrets_specs_of(command, &count);
+    if (!touches_secrets(state, requested, count)) return true;
     message_autofree Brood__Command *copy = message_copy(&command->base);
     Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
     for (size_t i = 0; i < count; i++) {
         const struct spec *stored = stored_spec(state, specs[i]);
         message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
         /* A higher `count` must not start replicas without the secrets of the others. */
-        bool inherits = own == NULL && i > 0 && is_next_replica(asked[i - 1], asked[i]);
+        bool inherits = own == NULL && i > 0 && is_next_replica(requested[i - 1], requested[i]);
         if (secrets_merge(specs[i], inherits ? specs[i - 1] : own, state->at_ms, fault)) continue;
         /* Its position in the document is not known any more. */
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)

@@ -1,7 +1,7 @@
 /* sibling_restart.c — one_for_all and rest_for_one: restarts several children in order.
  *
- * The restart advances after each command that changes one of the supervisor's children. It asks
- * the last child that has a node to stop, waits for the agent to confirm, and continues backwards.
+ * The restart advances after each command that changes one of the supervisor's children. It stops
+ * the last child that has a node, waits for the agent to confirm, and continues backwards.
  * Then it lets the first child be placed, waits until it runs, and continues forwards. All progress
  * is in the replicated state, so a change of leader does not affect it. Children that an operator
  * stopped, or that have ended for good, are skipped. */
@@ -116,8 +116,8 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         const struct child_record *child = g_ptr_array_index(children, i);
         bool placeable = child->node == NULL && wants_to_run(child);
         /* An update during the wait has cleared its reason. */
-        bool says_nothing = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
-        if (placeable && (child->rare->turn == TURN(NONE) || says_nothing))
+        bool lacks_reason = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
+        if (placeable && (child->rare->turn == TURN(NONE) || lacks_reason))
             wait_for_turn(state, child, reason);
         else if (child->rare->turn != TURN(NONE) && child->node == NULL && !placeable)
             end_turn(state, child, NULL);
@@ -135,7 +135,7 @@ static bool scan_child(const struct child_record *child, void *data)
     return true;
 }
 
-/* Asks one to stop, unless that was done. */
+/* Stops one child, unless that was done. */
 static void step_stop(struct state *state, const struct child_record *child, const char *why)
 {
     if (child->want_down) return;

@@ -10,7 +10,7 @@
 
 /* The most node checks in one command: a few milliseconds of the loop thread. Children beyond the
  * limit stay where they are, and are shown as misplaced. */
-#define LOOKS_MAX 50000
+#define COMPARISONS_MAX 50000
 
 /* A child that is put, and where it is or will be. */
 struct put {
@@ -24,7 +24,7 @@ struct puts {
     struct put *items;
     size_t count;
     GHashTable *names; /* of all of them; NULL until it is needed */
-    size_t looks;
+    size_t comparisons;
 };
 
 /* ------------------------------------------------------------------ processes */
@@ -106,22 +106,22 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
             if (other != put && other->node != NULL && will_be_named(apart.entry, other))
                 g_hash_table_insert(apart.nodes, (void *)other->node, (void *)apart.entry);
         }
-        puts->looks += puts->count;
+        puts->comparisons += puts->count;
     }
     return apart.nodes;
 }
 
-/* The name of another node that fits; NULL if none does, or LOOKS_MAX is reached first. */
+/* The name of another node that fits; NULL if none does, or COMPARISONS_MAX is reached first. */
 static const char *find_other_node(struct puts *puts, const struct put *put, GHashTable *apart)
 {
     for (struct node_cursor at = {0}; state_next_node(puts->state, &at);) {
         const char *name = at.node->name;
-        puts->looks += 1;
+        puts->comparisons += 1;
         if (strcmp(name, put->node) != 0 && !g_hash_table_contains(apart, name) &&
             state_node_child_count(puts->state, name) < LIMIT_NODE_CHILDREN &&
             state_node_refuses(at.node, put->spec, NULL) == NULL)
             return name;
-        if (puts->looks >= LOOKS_MAX) break;
+        if (puts->comparisons >= COMPARISONS_MAX) break;
     }
     return NULL;
 }
@@ -130,7 +130,7 @@ static const char *find_other_node(struct puts *puts, const struct put *put, GHa
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
     const struct child_record *old = put->old;
-    if (puts->looks >= LOOKS_MAX) return;
+    if (puts->comparisons >= COMPARISONS_MAX) return;
     const struct node_record *node = state_node(puts->state, old->node);
     bool too_old = node_is_too_old(node, spec_level(put->spec));
     if (put->spec->placement == NULL && !too_old) return;

@@ -59,7 +59,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
     return true;
 }
 
-/* Tells the agents whether they or the state machine restart these children from now on. */
+/* Notifies the agents whether they or the state machine restart these children from now on. */
 static void set_order(struct state *state, const char *supervisor, bool ordered)
 {
     g_autoptr(GPtrArray) children = state_supervised(state, supervisor);
@@ -79,7 +79,7 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
     }
 }
 
-static void take_spec(struct supervisor_record *record, const Brood__PutSupervisor *command)
+static void set_spec(struct supervisor_record *record, const Brood__PutSupervisor *command)
 {
     const Brood__SupervisorSpec *spec = command->spec;
     record->by_manifest = command->by_manifest;
@@ -100,7 +100,7 @@ void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *comma
         slot != NULL ? supervisor_copy(slot->record) : supervisor_record_new(spec);
     if (slot == NULL) next->create_index = state->revision;
     bool was_ordered = supervisor_is_ordered(next);
-    take_spec(next, command);
+    set_spec(next, command);
     bool now_ordered = supervisor_is_ordered(next);
     state_store_supervisor(state, next, slot == NULL ? "created" : "updated");
     if (was_ordered != now_ordered) set_order(state, spec->name, now_ordered);

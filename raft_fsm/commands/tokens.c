@@ -22,7 +22,7 @@ static size_t token_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->tokens->by_id);
 }
 
-/* Expired tokens stay until their room is needed: their holders are told why they are refused, and
+/* Expired tokens stay until their room is needed: their holders learn why they are refused, and
  * a leader whose clock is ahead destroys nothing. */
 static const struct token_record *longest_expired(const struct state *state)
 {
@@ -56,14 +56,14 @@ bool check_create_token(const struct state *state, const Brood__CreateToken *com
 }
 
 /* Times come from stamp_ms, because at_ms never returns from a clock that was once ahead. */
-static void set_life(const struct state *state, const Brood__TokenRequest *asked,
-                     const Brood__Token *maker, Brood__Token *token)
+static void set_expiry(const struct state *state, const Brood__TokenRequest *requested,
+                       const Brood__Token *maker, Brood__Token *token)
 {
     MESSAGE_SET(token, created_at, state->stamp_ms);
-    if (asked->kind == BROOD__TOKEN__KIND__NODE) return;
-    if (asked->has_ttl_ms)
-        MESSAGE_SET(token, expires_at, state->stamp_ms + (uint64_t)asked->ttl_ms);
-    else if (asked->kind == BROOD__TOKEN__KIND__JOIN)
+    if (requested->kind == BROOD__TOKEN__KIND__NODE) return;
+    if (requested->has_ttl_ms)
+        MESSAGE_SET(token, expires_at, state->stamp_ms + (uint64_t)requested->ttl_ms);
+    else if (requested->kind == BROOD__TOKEN__KIND__JOIN)
         MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_JOIN_DEFAULT_MS);
     /* The admin of a scope cannot extend its own time. */
     if (token_allows_all(maker, BROOD__RULE__RIGHT__ADMIN) || !maker->has_expires_at) return;
@@ -75,21 +75,21 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
                         struct apply_result *result)
 {
     if (!check_create_token(state, command, result)) return;
-    const Brood__TokenRequest *asked = command->token;
+    const Brood__TokenRequest *requested = command->token;
     const Brood__Caller *caller = state->caller;
     const struct token_record *maker =
         caller != NULL && caller->token != NULL ? state_token(state, caller->token) : NULL;
-    bool joins = asked->kind == BROOD__TOKEN__KIND__NODE;
-    g_autofree char *id = joins ? g_strconcat(TOKEN_NODE_PREFIX, asked->name, NULL)
+    bool joins = requested->kind == BROOD__TOKEN__KIND__NODE;
+    g_autofree char *id = joins ? g_strconcat(TOKEN_NODE_PREFIX, requested->name, NULL)
                                 : g_strdup_printf("t-%" G_GUINT64_FORMAT, state->revision);
     Brood__Token token = BROOD__TOKEN__INIT;
     token.id = id;
-    token.name = asked->name;
-    MESSAGE_SET(&token, kind, asked->kind);
-    token.rules = asked->rules;
-    token.n_rules = asked->n_rules;
+    token.name = requested->name;
+    MESSAGE_SET(&token, kind, requested->kind);
+    token.rules = requested->rules;
+    token.n_rules = requested->n_rules;
     token.created_by = caller != NULL ? caller->name : NULL;
-    set_life(state, asked, maker != NULL ? maker->token : NULL, &token);
+    set_expiry(state, requested, maker != NULL ? maker->token : NULL, &token);
     const struct token_record *former = state_token(state, id);
     if (former != NULL && former->token->has_revoked_at)
         MESSAGE_SET(&token, revoked_at, former->token->revoked_at);
@@ -98,7 +98,7 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
     if (!joins && token_count(state) >= LIMIT_TOKENS)
         remove_token(state, longest_expired(state), "expired");
     if (token_allows_all(&token, BROOD__RULE__RIGHT__ADMIN)) state->tokens->bootstrapped = true;
-    result->token = token_ref(state_store_token(state, &token, asked->sha256));
+    result->token = token_ref(state_store_token(state, &token, requested->sha256));
     result->created = result->changed = true;
     note(state, &token, "created");
 }

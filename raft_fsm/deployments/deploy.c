@@ -158,7 +158,7 @@ static Brood__Deployment *head_of(const struct state *state, const Brood__ApplyM
 
 /* -------------------------------------------------- the same manifest again */
 
-/* Of what the manifest asks for besides its children, whoever asks and why. */
+/* Of what the manifest requests besides its children, regardless of caller and message. */
 static uint64_t digest_of(const Brood__ApplyManifest *command)
 {
     Brood__ApplyManifest bare = *command;
@@ -218,21 +218,21 @@ static void supersede(struct state *state, const struct deployment *older, Brood
     rollout_end(state, own, DEPLOYMENT(ABORTED), reason);
 }
 
-/* While a child is being replaced, its stand-in may be all that serves. It stays until the child
- * has passed under the new step. */
-static void inherit_stand_in(struct state *state, struct step *step)
+/* While a child is being replaced, its surge replica may be all that serves. It stays until the
+ * child has passed under the new step. */
+static void inherit_surge_replica(struct state *state, struct step *step)
 {
     const struct step *older = state_step(state, step->name);
-    if (older == NULL || older->stand_in != STAND_IN_SERVES || older->state == STEP(WAITING) ||
+    if (older == NULL || older->surge != SURGE_SERVING || older->state == STEP(WAITING) ||
         step->target == NULL)
         return;
-    g_autofree char *name = step_stand_in(step);
+    g_autofree char *name = step_surge_name(step);
     if (!child_is_up(state_child(state, name))) return;
-    step_edit(state, older)->stand_in = STAND_IN_NONE;
-    step->stand_in = STAND_IN_SERVES;
+    step_edit(state, older)->surge = SURGE_NONE;
+    step->surge = SURGE_SERVING;
 }
 
-static void take_name(struct state *state, const char *name, Brood__Deployment *head)
+static void claim_name(struct state *state, const char *name, Brood__Deployment *head)
 {
     const struct step *step = state_step(state, name);
     if (step != NULL) supersede(state, step->deployment, head);
@@ -260,7 +260,7 @@ static bool find_rival(const struct deployment *older, void *data)
 void deployment_begin(struct state *state, struct deployment *deployment)
 {
     for (size_t i = 0; i < deployment->step_count; i++)
-        take_name(state, deployment->steps[i].name, deployment->head);
+        claim_name(state, deployment->steps[i].name, deployment->head);
     deployment->progress_index = state->revision;
     state_load_deployment(state, deployment);
     deployment_announce(state, deployment_edit(state, deployment), "created");
@@ -297,11 +297,11 @@ void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *com
         return;
     }
     for (size_t i = 0; i < deployment->step_count; i++)
-        inherit_stand_in(state, &deployment->steps[i]);
+        inherit_surge_replica(state, &deployment->steps[i]);
     if (search.found != NULL && deployment_is_active(search.found))
         supersede(state, search.found, deployment->head);
     for (guint i = 0; i < rivals->len; i++)
-        take_name(state, rivals->pdata[i], deployment->head);
+        claim_name(state, rivals->pdata[i], deployment->head);
     result->deployment = state->revision;
     if (result->changed) state->specs_index = state->revision;
     deployment_begin(state, deployment);

@@ -1,4 +1,5 @@
-/* deployment_requests.c — what an operator asks of a deployment: pause, resume, abort, rollback. */
+/* deployment_requests.c — an operator's requests for a deployment: pause, resume, abort, rollback.
+ */
 #include "base/message.h"
 #include "model/json/json.h"
 #include "model/limits.h"
@@ -18,9 +19,9 @@ static const struct deployment *rollback_under_way(const struct state *state,
 {
     const struct step *step =
         ended->step_count > 0 ? state_step(state, ended->steps[0].name) : NULL;
-    bool is_it =
+    bool matches =
         step != NULL && g_strcmp0(step->deployment->head->rollback_of, ended->head->id) == 0;
-    return is_it ? step->deployment : NULL;
+    return matches ? step->deployment : NULL;
 }
 
 /* An ended deployment keeps no blob. Better to refuse than to take back only a part of it. */
@@ -61,7 +62,7 @@ static bool check_undo(const struct state *state, const struct deployment *ended
     return true;
 }
 
-/* "It is rolled back" is no answer while its specs run again. */
+/* "It is rolled back" is not true while its specs run again. */
 static bool check_still_undone(const struct state *state, const struct deployment *undone,
                                struct fault *fault)
 {
@@ -79,8 +80,8 @@ static bool check_still_undone(const struct state *state, const struct deploymen
     return true;
 }
 
-/* Asking for what is so already changes nothing, and is no error. */
-static bool is_so(const Brood__Deployment *head, Brood__DeploymentRequest__Kind kind)
+/* Requesting the current state changes nothing, and is no error. */
+static bool has_no_effect(const Brood__Deployment *head, Brood__DeploymentRequest__Kind kind)
 {
     switch (kind) {
     case REQUEST(PAUSE): return head->state == DEPLOYMENT(PAUSED);
@@ -101,7 +102,7 @@ bool check_deployment_request(const struct state *state, const Brood__Deployment
     }
     const Brood__Deployment *head = deployment->head;
     result->deployment = command->deployment;
-    if (is_so(head, command->kind))
+    if (has_no_effect(head, command->kind))
         return head->state != DEPLOYMENT(ROLLED_BACK) ||
                check_still_undone(state, deployment, &result->fault);
     if (!deployment_is_active(deployment)) {
@@ -151,7 +152,7 @@ static void undo(struct state *state, const struct deployment *ended)
 static void resume(struct state *state, struct deployment *deployment)
 {
     Brood__Deployment *head = deployment->head;
-    bool returns = deployment_returns(deployment);
+    bool returns = deployment_is_rollback(deployment);
     rollout_restart_siblings(state, deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
@@ -180,7 +181,7 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
         rollout_end(state, deployment, DEPLOYMENT(ABORTED), "it was aborted on request");
     else if (command->kind == REQUEST(RESUME) || deployment->head->rolling_back)
         resume(state, deployment);
-    else rollout_turn_back(state, deployment, REASON_ROLLBACK);
+    else rollout_roll_back(state, deployment, REASON_ROLLBACK);
 }
 
 void deployments_pause_all(struct state *state)

@@ -21,7 +21,7 @@ static void fill_step(Brood__SnapshotDeployment__Step *message, const struct ste
     message->since_index = step->since_index;
     message->failures = step->failures;
     message->rule = step->rule;
-    message->surge = step->stand_in;
+    message->surge = step->surge;
     message->disrupts = step->disrupts;
     if (step->before != NULL) MESSAGE_SET(message, before, bytes_of(step->before));
     if (step->target == NULL) return;
@@ -71,19 +71,18 @@ static bool restore_step(const struct state *state, struct deployment *deploymen
                          const Brood__SnapshotDeployment__Step *message)
 {
     const struct child_record *child = state_child(state, message->name);
-    if (message->rule > deployment->rule_count || message->surge > STAND_IN_SERVES) return false;
-    struct step *step =
-        deployment_add_step(deployment, &(struct step){
-                                            .name = message->name,
-                                            .action = message->action,
-                                            .state = message->state,
-                                            .generation = message->generation,
-                                            .since_index = message->since_index,
-                                            .failures = message->failures,
-                                            .rule = (uint16_t)message->rule,
-                                            .stand_in = (enum stand_in)message->surge,
-                                            .disrupts = message->disrupts,
-                                        });
+    if (message->rule > deployment->rule_count || message->surge > SURGE_SERVING) return false;
+    struct step *step = deployment_add_step(deployment, &(struct step){
+                                                            .name = message->name,
+                                                            .action = message->action,
+                                                            .state = message->state,
+                                                            .generation = message->generation,
+                                                            .since_index = message->since_index,
+                                                            .failures = message->failures,
+                                                            .rule = (uint16_t)message->rule,
+                                                            .surge = (enum surge)message->surge,
+                                                            .disrupts = message->disrupts,
+                                                        });
     if (message->has_before) step->before = restore_spec(&message->before, step->name);
     if (message->has_target) step->target = restore_spec(&message->target, step->name);
     else if (message->target_is_current && child != NULL) step->target = spec_ref(child->spec);
@@ -121,9 +120,8 @@ static const char *check_step(const struct state *state, const struct step *step
     if (step->touched) return "a step has not been judged";
     if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
         return "a child that is not ready counts as stable";
-    if (step->stand_in != STAND_IN_NONE &&
-        (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
-        return "a stand-in has outlived its step";
+    if (step->surge != SURGE_NONE && (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
+        return "a surge replica has outlived its step";
     return NULL;
 }
 

@@ -83,7 +83,7 @@ bool deployment_is_active(const struct deployment *deployment)
            deployment->head->state == DEPLOYMENT(PAUSED);
 }
 
-bool deployment_returns(const struct deployment *deployment)
+bool deployment_is_rollback(const struct deployment *deployment)
 {
     return deployment->head->rolling_back || deployment->head->rollback_of != NULL;
 }
@@ -101,23 +101,23 @@ uint64_t deployment_number(const char *id)
     return number;
 }
 
-char *step_stand_in(const struct step *step)
+char *step_surge_name(const struct step *step)
 {
-    return g_strconcat(step->name, STAND_IN_SUFFIX, NULL);
+    return g_strconcat(step->name, SURGE_SUFFIX, NULL);
 }
 
 char *step_subject(const struct step *step)
 {
-    return step->stand_in == STAND_IN_STARTS ? step_stand_in(step) : g_strdup(step->name);
+    return step->surge == SURGE_STARTING ? step_surge_name(step) : g_strdup(step->name);
 }
 
 const Brood__FailingChild *step_failure(const struct step *step)
 {
     const Brood__Deployment *head = step->deployment->head;
-    g_autofree char *stand_in = step_stand_in(step);
+    g_autofree char *surge = step_surge_name(step);
     for (size_t i = head->n_failing; i > 0; i--) {
         const Brood__FailingChild *failing = head->failing[i - 1];
-        if (g_strcmp0(failing->name, step->name) == 0 || g_strcmp0(failing->name, stand_in) == 0)
+        if (g_strcmp0(failing->name, step->name) == 0 || g_strcmp0(failing->name, surge) == 0)
             return failing;
     }
     return NULL;
@@ -359,10 +359,10 @@ const struct step *state_step(const struct state *state, const char *name)
 {
     const struct step *step =
         g_hash_table_lookup(state->deployments->steps, &(struct step){.name = (char *)name});
-    if (step != NULL || !g_str_has_suffix(name, STAND_IN_SUFFIX)) return step;
-    g_autofree char *covered = g_strndup(name, strlen(name) - strlen(STAND_IN_SUFFIX));
+    if (step != NULL || !g_str_has_suffix(name, SURGE_SUFFIX)) return step;
+    g_autofree char *covered = g_strndup(name, strlen(name) - strlen(SURGE_SUFFIX));
     step = g_hash_table_lookup(state->deployments->steps, &(struct step){.name = covered});
-    return step != NULL && step->stand_in != STAND_IN_NONE ? step : NULL;
+    return step != NULL && step->surge != SURGE_NONE ? step : NULL;
 }
 
 /* ---------------------------------------------------- when a child changes */
@@ -437,7 +437,7 @@ static bool cuts_trial_short(const struct step *step, const struct child_record 
 {
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            next->desired == BROOD__DESIRED__DESIRED_STOPPED && step->state != STEP(DONE) &&
-           !deployment_returns(step->deployment);
+           !deployment_is_rollback(step->deployment);
 }
 
 void deployments_note_child(struct state *state, const struct child_record *old,
@@ -457,7 +457,7 @@ void deployments_note_child(struct state *state, const struct child_record *old,
         deployment->head->reason = g_strdup_printf("'%s' was changed by another request", name);
         string_set(&deployment->head->superseded_by, "request");
     }
-    bool is_subject = (strcmp(name, step->name) != 0) == (step->stand_in == STAND_IN_STARTS);
+    bool is_subject = (strcmp(name, step->name) != 0) == (step->surge == SURGE_STARTING);
     if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
     step->failures += new_failures(old, next);
     if (cuts_trial_short(step, old, next)) step->failures = deployment->head->update->max_failures;

@@ -12,10 +12,10 @@
 #define STEP_ACTION(action) BROOD__DEPLOYMENT_STEP__ACTION__##action
 
 /* With start_first, a second child serves while the first is replaced (decision 14). */
-enum __attribute__((packed)) stand_in {
-    STAND_IN_NONE,
-    STAND_IN_STARTS, /* the step's state is that of the stand-in */
-    STAND_IN_SERVES, /* it has passed */
+enum __attribute__((packed)) surge {
+    SURGE_NONE,
+    SURGE_STARTING, /* the step's state is that of the surge replica */
+    SURGE_SERVING,  /* it has passed */
 };
 
 /* One child of a deployment. */
@@ -30,7 +30,7 @@ struct step {
     Brood__DeploymentStep__State state;
     uint32_t failures; /* of processes that run `target` */
     uint16_t rule;     /* its position in the rules, plus 1; 0: it has none */
-    enum stand_in stand_in;
+    enum surge surge;
     bool disrupts : 1; /* the change can take the child out of service */
     bool touched : 1;  /* its child has changed in the command under way */
 };
@@ -57,15 +57,16 @@ struct deployment {
 
 bool deployment_is_active(const struct deployment *deployment);
 /* Is it a rollback, of itself or of another one? */
-bool deployment_returns(const struct deployment *deployment);
+bool deployment_is_rollback(const struct deployment *deployment);
 /* "d-17", for g_free; and back, or 0 if it is no id. */
 char *deployment_id(uint64_t number);
 uint64_t deployment_number(const char *id);
-/* The name that its stand-in has, if it has one. For g_free. */
-char *step_stand_in(const struct step *step);
-/* The name of the child by which the step is judged now: its own or its stand-in's. For g_free. */
+/* The name that its surge replica has, if it has one. For g_free. */
+char *step_surge_name(const struct step *step);
+/* The name of the child by which the step is judged now: its own or its surge replica's. For
+ * g_free. */
 char *step_subject(const struct step *step);
-/* The last entry of `failing` for its child or its stand-in, or NULL. Borrowed. */
+/* The last entry of `failing` for its child or its surge replica, or NULL. Borrowed. */
 const Brood__FailingChild *step_failure(const struct step *step);
 /* "starting: not ready yet". For g_free. */
 char *child_condition(const struct child_record *child);
@@ -78,7 +79,7 @@ typedef bool (*deployment_visitor)(const struct deployment *deployment, void *da
 void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
                            void *data);
 void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data);
-/* The step of an active deployment for this child or stand-in; NULL if there is none. */
+/* The step of an active deployment for this child or surge replica; NULL if there is none. */
 const struct step *state_step(const struct state *state, const char *name);
 
 #endif

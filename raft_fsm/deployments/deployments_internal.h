@@ -30,7 +30,7 @@ void deployment_unref(struct deployment *deployment);
 /* Takes ownership. If it is active, none of its names may have a step yet. */
 void state_load_deployment(struct state *state, struct deployment *deployment);
 /* Returns the stored deployment for changing; pointers to it and its steps from before are void. An
- * active one is looked at after the command. */
+ * active one is advanced after the command. */
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
 /* The same for one of its steps. */
 struct step *step_edit(struct state *state, const struct step *step);

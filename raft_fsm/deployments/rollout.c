@@ -48,17 +48,17 @@ static const struct child_record *subject_of(const struct state *state, const st
     return state_child(state, name);
 }
 
-static void remove_stand_in(struct state *state, struct step *step)
+static void remove_surge_replica(struct state *state, struct step *step)
 {
-    if (step->stand_in == STAND_IN_NONE) return;
-    g_autofree char *name = step_stand_in(step);
-    step->stand_in = STAND_IN_NONE;
+    if (step->surge == SURGE_NONE) return;
+    g_autofree char *name = step_surge_name(step);
+    step->surge = SURGE_NONE;
     if (state_child(state, name) != NULL) child_remove(state, state_child(state, name));
 }
 
 static void step_skip(struct state *state, struct step *step)
 {
-    remove_stand_in(state, step);
+    remove_surge_replica(state, step);
     step_enter(state, step, STEP(SKIPPED));
 }
 
@@ -79,7 +79,7 @@ static void step_fail(struct state *state, struct step *step, const struct child
     if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
     head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);
     head->failing[head->n_failing++] = failing;
-    if (step->stand_in == STAND_IN_STARTS) remove_stand_in(state, step);
+    if (step->surge == SURGE_STARTING) remove_surge_replica(state, step);
     step->deployment->progress_index = state->revision;
     step_enter(state, step, STEP(FAILED));
 }
@@ -87,12 +87,12 @@ static void step_fail(struct state *state, struct step *step, const struct child
 static void step_pass(struct state *state, struct step *step)
 {
     step->deployment->progress_index = state->revision;
-    if (step->stand_in == STAND_IN_STARTS) {
-        step->stand_in = STAND_IN_SERVES;
+    if (step->surge == SURGE_STARTING) {
+        step->surge = SURGE_SERVING;
         step_enter(state, step, STEP(WAITING));
         return;
     }
-    remove_stand_in(state, step);
+    remove_surge_replica(state, step);
     step_enter(state, step, STEP(DONE));
 }
 
@@ -150,7 +150,7 @@ static void judge(struct state *state, struct step *step)
         if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
         return;
     }
-    if (step->stand_in != STAND_IN_STARTS && spec_equal(child->spec, step->target)) {
+    if (step->surge != SURGE_STARTING && spec_equal(child->spec, step->target)) {
         step->generation = child->generation;
         step_set_spec(state, &step->target, child->spec); /* one copy for both */
     }
@@ -163,7 +163,7 @@ static void judge(struct state *state, struct step *step)
     } else if (reload_has_failed(step, child)) {
         step_fail(state, step, child, child->rare->reload_error);
     } else if (!step->deployment->gradual && child->prefetch != NULL && child->prefetch->done) {
-        prefetch_again(state, child); /* a rollout has left it; its node's answer now stops it */
+        prefetch_retry(state, child); /* a rollout has left it; its node's response now stops it */
     } else if (step->state == STEP(STARTING) &&
                child->rare->reloaded_index >= child->rare->reload_index) {
         judge_starting(state, step, child);
@@ -172,8 +172,8 @@ static void judge(struct state *state, struct step *step)
 
 /* ---------------------------------------------------------------- beginning */
 
-/* Time has passed since the manifest was checked. max_children is not checked again: stand-ins and
- * the children that are deleted last may exceed it for a while. */
+/* Time has passed since the manifest was checked. max_children is not checked again: surge replicas
+ * and the children that are deleted last may exceed it for a while. */
 static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
                     struct apply_result *result)
 {
@@ -186,7 +186,7 @@ static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
     return check_name_free(state, spec->name, "", result);
 }
 
-static void ask_child(struct state *state, char *name, Brood__ChildRequest__Kind kind)
+static void request_child(struct state *state, char *name, Brood__ChildRequest__Kind kind)
 {
     Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
     struct apply_result result = {0};
@@ -210,7 +210,7 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
             if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                 child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
                 child->rare->stopped_by_supervisor)
-                ask_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
+                request_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
         }
     }
 }
@@ -220,7 +220,7 @@ static void retry(struct state *state, const struct step *step)
 {
     const struct child_record *child = subject_of(state, step);
     if (prefetch_has_failed(child)) {
-        prefetch_again(state, child);
+        prefetch_retry(state, child);
         return;
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
@@ -228,8 +228,8 @@ static void retry(struct state *state, const struct step *step)
     bool is_stale = child->rare->reload_error != NULL &&
                     child->rare->reloaded_index == child->rare->reload_index;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
-    if (is_down) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
-    else if (is_stale) ask_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
+    if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
+    else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
 }
 
 static void step_begin(struct state *state, struct step *step)
@@ -241,7 +241,7 @@ static void step_begin(struct state *state, struct step *step)
         if (child != NULL) child_remove(state, child);
         return;
     }
-    if (step_needs_stand_in(step, child)) step->stand_in = STAND_IN_STARTS;
+    if (step_needs_surge(step, child)) step->surge = SURGE_STARTING;
     message_autofree Brood__ChildSpec *spec = spec_unpack(step->target);
     g_free(spec->name);
     spec->name = step_subject(step);
@@ -262,12 +262,12 @@ static const struct child_record *fetched_child(const struct state *state, const
     return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
 }
 
-/* A download takes time, in which a peer may have gone down. So the pacer is asked again. */
+/* A download takes time, in which a peer may have gone down. So the pacer is consulted again. */
 static void stop_if_fetched(struct state *state, struct pacer *pacer, const struct step *step)
 {
-    if (step->state != STEP(STARTING) || step->stand_in == STAND_IN_STARTS) return;
+    if (step->state != STEP(STARTING) || step->surge == SURGE_STARTING) return;
     const struct child_record *child = fetched_child(state, step);
-    if (child == NULL || pacer_ask_to_stop(pacer, step, child) != PACER_GO) return;
+    if (child == NULL || pacer_may_stop(pacer, step, child) != PACER_GO) return;
     struct child_record *next = child_copy(child);
     shared_string_set(&next->reason, REASON_UPDATED);
     child_want_down(state, next, -1);
@@ -297,9 +297,9 @@ static void begin_steps(struct state *state, struct deployment *deployment)
             if (step->state != STEP(WAITING)) continue;
             bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
             if (is_sound != sound) continue;
-            enum pacer_answer answer = pacer_ask(&pacer, step);
-            if (answer == PACER_GO) step_begin(state, step);
-            else if (answer == PACER_NEVER) step_skip(state, step);
+            enum pacer_decision decision = pacer_may_begin(&pacer, step);
+            if (decision == PACER_GO) step_begin(state, step);
+            else if (decision == PACER_NEVER) step_skip(state, step);
         }
     }
     note_block(state, deployment, &pacer);
@@ -308,7 +308,7 @@ static void begin_steps(struct state *state, struct deployment *deployment)
 
 /* ------------------------------------------------------- ending, turning back */
 
-/* No answer shows it, so the child's modify_index stays. */
+/* No response shows it, so the child's modify_index stays. */
 static void mark_proven(struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
@@ -325,9 +325,9 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
 {
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
-        remove_stand_in(state, step);
-        /* Its node says so again, and prefetch_take_status decides who may stop it. */
-        if (fetched_child(state, step) != NULL) prefetch_again(state, fetched_child(state, step));
+        remove_surge_replica(state, step);
+        /* Its node says so again, and prefetch_apply_status decides who may stop it. */
+        if (fetched_child(state, step) != NULL) prefetch_retry(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
         /* A release is good as a whole, or a later rollback would leave a mix of two. */
         if (step->state == STEP(DONE) &&
@@ -348,9 +348,9 @@ static void reverse_step(struct state *state, struct step *step)
         step_skip(state, step);
         return;
     }
-    g_autofree char *stand_in = step_stand_in(step);
-    if (step->stand_in == STAND_IN_STARTS || !child_is_up(state_child(state, stand_in)))
-        remove_stand_in(state, step);
+    g_autofree char *surge = step_surge_name(step);
+    if (step->surge == SURGE_STARTING || !child_is_up(state_child(state, surge)))
+        remove_surge_replica(state, step);
     step_set_spec(state, &step->target, step->before);
     step->action = step->target == NULL ? STEP_ACTION(DELETE)
                    : exists             ? STEP_ACTION(UPDATE)
@@ -375,7 +375,7 @@ void rollout_reverse(struct state *state, struct deployment *deployment,
     apply_result_clear(&result);
 }
 
-void rollout_turn_back(struct state *state, struct deployment *deployment, const char *reason)
+void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason)
 {
     deployment->head->rolling_back = true;
     rollout_restart_siblings(state, deployment);
@@ -407,11 +407,11 @@ static void succeed(struct state *state, struct deployment *deployment)
 {
     const Brood__Deployment *head = deployment->head;
     if (head->rolling_back) {
-        bool in_vain = keeps_failed_spec(deployment);
+        bool no_better_spec = keeps_failed_spec(deployment);
         g_autofree char *reason =
-            last_failure(head, in_vain ? "there is no better spec to return to, and " : "");
-        rollout_end(state, deployment, in_vain ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK),
-                    reason);
+            last_failure(head, no_better_spec ? "there is no better spec to return to, and " : "");
+        rollout_end(state, deployment,
+                    no_better_spec ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK), reason);
         return;
     }
     rollout_end(state, deployment, DEPLOYMENT(SUCCEEDED), "");
@@ -427,13 +427,13 @@ static void succeed(struct state *state, struct deployment *deployment)
 static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
 {
     const Brood__Deployment *head = deployment->head;
-    bool returns = deployment_returns(deployment);
+    bool returns = deployment_is_rollback(deployment);
     g_autofree char *reason =
         last_failure(head, returns ? "the rollback has stopped, because " : "");
     if (returns || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps))
         rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
     else if (head->update->on_failure == ON_FAILURE(ROLLBACK))
-        rollout_turn_back(state, deployment, reason);
+        rollout_roll_back(state, deployment, reason);
     else if (head->update->on_failure == ON_FAILURE(PAUSE))
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
     else begin_steps(state, deployment);

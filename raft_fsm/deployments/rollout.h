@@ -44,14 +44,14 @@ void apply_deployment_timeout(struct state *state, const Brood__DeploymentTimeou
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next);
 /* Changes `target` or `before` of a step in an active deployment; `spec` may be NULL. */
 void step_set_spec(struct state *state, struct spec **place, const struct spec *spec);
-/* Removes its stand-ins, and leaves all other children as they are. */
+/* Removes its surge replicas, and leaves all other children as they are. */
 void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
                  const char *reason);
 /* Makes the steps lead back to `before`, and restores the supervisor's `settings` (or NULL). */
 void rollout_reverse(struct state *state, struct deployment *deployment,
                      Brood__SupervisorSpec *settings);
 /* The same for an active deployment, which will then end as rolled_back. */
-void rollout_turn_back(struct state *state, struct deployment *deployment, const char *reason);
+void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason);
 /* Starts the children that a supervisor with `on_limit: stop_all` has stopped along with a failed
  * step. */
 void rollout_restart_siblings(struct state *state, const struct deployment *deployment);
@@ -70,17 +70,17 @@ struct pacer {
     char *reason;        /* why the first blocked step waits; NULL: none is blocked */
     uint64_t blocked_by; /* the same as a hash: see struct deployment */
 };
-enum pacer_answer { PACER_GO, PACER_WAIT, PACER_NEVER };
+enum pacer_decision { PACER_GO, PACER_WAIT, PACER_NEVER };
 void pacer_open(struct pacer *pacer, const struct state *state,
                 const struct deployment *deployment);
 /* After PACER_GO the caller must begin the step. */
-enum pacer_answer pacer_ask(struct pacer *pacer, const struct step *step);
+enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step);
 /* The part of that which protects the service, for a step that has begun and not stopped its child
  * yet. */
-enum pacer_answer pacer_ask_to_stop(struct pacer *pacer, const struct step *step,
-                                    const struct child_record *child);
+enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
+                                   const struct child_record *child);
 void pacer_close(struct pacer *pacer);
-/* Must a stand-in pass before this step may touch its child? */
-bool step_needs_stand_in(const struct step *step, const struct child_record *child);
+/* Must a surge replica pass before this step may touch its child? */
+bool step_needs_surge(const struct step *step, const struct child_record *child);
 
 #endif

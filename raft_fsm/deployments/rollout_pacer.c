@@ -20,7 +20,7 @@ void pacer_open(struct pacer *pacer, const struct state *state, const struct dep
         const struct step *step = &deployment->steps[i];
         bool waits = step->state == STEP(WAITING);
         bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
-        bool keeps_turn = waits && step->stand_in != STAND_IN_NONE && !is_held(pacer, step);
+        bool keeps_turn = waits && step->surge != SURGE_NONE && !is_held(pacer, step);
         pacer->busy += step->disrupts && (begun || keeps_turn);
         pacer->moving = pacer->moving || begun;
         pacer->open += step->target != NULL && (waits || begun);
@@ -36,8 +36,8 @@ void pacer_close(struct pacer *pacer)
 
 enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_GONE, UNTIL_HEARD };
 
-static enum pacer_answer block(struct pacer *pacer, const struct step *step, const char *other,
-                               enum until until)
+static enum pacer_decision block(struct pacer *pacer, const struct step *step, const char *other,
+                                 enum until until)
 {
     static const char *const texts[] = {[UNTIL_READY] = "is ready",
                                         [UNTIL_COMPLETED] = "has completed",
@@ -58,8 +58,8 @@ static const struct step *own_step(const struct pacer *pacer, const char *name)
 
 /* -------------------------------------------------------------------- after */
 
-static enum pacer_answer ask_predecessor(struct pacer *pacer, const struct step *step,
-                                         const char *name, bool completed)
+static enum pacer_decision check_predecessor(struct pacer *pacer, const struct step *step,
+                                             const char *name, bool completed)
 {
     const struct step *its = own_step(pacer, name);
     const struct child_record *child = state_child(pacer->state, name);
@@ -73,17 +73,17 @@ static enum pacer_answer ask_predecessor(struct pacer *pacer, const struct step 
     return met ? PACER_GO : block(pacer, step, name, completed ? UNTIL_COMPLETED : UNTIL_READY);
 }
 
-static enum pacer_answer ask_predecessors(struct pacer *pacer, const struct step *step)
+static enum pacer_decision check_predecessors(struct pacer *pacer, const struct step *step)
 {
-    if (step->rule == 0 || deployment_returns(pacer->deployment)) return PACER_GO;
+    if (step->rule == 0 || deployment_is_rollback(pacer->deployment)) return PACER_GO;
     const Brood__RolloutRule *rule = pacer->deployment->rules[step->rule - 1];
     for (size_t i = 0; i < rule->n_after; i++) {
         /* From the last, which is the one most likely to be unfinished. */
         for (size_t left = replicas_count(rule->after[i]->of); left > 0; left--) {
             g_autofree char *name = replicas_name(rule->after[i]->of, left - 1);
-            enum pacer_answer answer =
-                ask_predecessor(pacer, step, name, rule->after[i]->completed);
-            if (answer != PACER_GO) return answer;
+            enum pacer_decision decision =
+                check_predecessor(pacer, step, name, rule->after[i]->completed);
+            if (decision != PACER_GO) return decision;
         }
     }
     return PACER_GO;
@@ -93,7 +93,7 @@ static enum pacer_answer ask_predecessors(struct pacer *pacer, const struct step
 static bool is_held(const struct pacer *pacer, const struct step *step)
 {
     struct pacer aside = {.state = pacer->state, .deployment = pacer->deployment};
-    bool held = step->state == STEP(WAITING) && ask_predecessors(&aside, step) != PACER_GO;
+    bool held = step->state == STEP(WAITING) && check_predecessors(&aside, step) != PACER_GO;
     g_free(aside.reason);
     return held;
 }
@@ -116,7 +116,7 @@ static void add_missed(struct missed *missed, const char *name)
     if (missed->count++ == 0) g_strlcpy(missed->name, name, sizeof missed->name);
 }
 
-/* Nothing waits for a stand-in, for a child that is to be deleted, or for one whose failure
+/* Nothing waits for a surge replica, for a child that is to be deleted, or for one whose failure
  * `on_failure: continue` has accepted. Nor, when nothing else moves, for one that `after` holds
  * back: the two would wait for each other. */
 static bool count_member(const struct child_record *child, void *data)
@@ -155,8 +155,8 @@ static struct missed *missed_of(struct pacer *pacer, const char *name, const cha
 }
 
 /* With this child, no set of peers may miss more than max_parallel. */
-static enum pacer_answer ask_peers(struct pacer *pacer, const struct step *step,
-                                   const struct child_record *child)
+static enum pacer_decision check_peers(struct pacer *pacer, const struct step *step,
+                                       const struct child_record *child)
 {
     g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
     g_autofree char *stem = replica_stem(child->name, NULL);
@@ -173,61 +173,60 @@ static enum pacer_answer ask_peers(struct pacer *pacer, const struct step *step,
     return PACER_GO;
 }
 
-/* ---------------------------------------------------------------- stand-ins */
+/* ---------------------------------------------------------------- surge replicas */
 
-bool step_needs_stand_in(const struct step *step, const struct child_record *child)
+bool step_needs_surge(const struct step *step, const struct child_record *child)
 {
     if (step->rule == 0 || !step->deployment->rules[step->rule - 1]->start_first ||
-        step->stand_in != STAND_IN_NONE || step->target == NULL || !child_serves(child))
+        step->surge != SURGE_NONE || step->target == NULL || !child_serves(child))
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
     message_autofree Brood__ChildSpec *target = spec_unpack(step->target);
-    return spec_needs_restart(now, target) && stand_in_obstacle(target) == NULL;
+    return spec_needs_restart(now, target) && surge_obstacle(target) == NULL;
 }
 
-static enum pacer_answer ask_stand_in(struct pacer *pacer, const struct step *step,
-                                      const struct child_record *child)
+static enum pacer_decision check_surge(struct pacer *pacer, const struct step *step,
+                                       const struct child_record *child)
 {
-    g_autofree char *name = step_stand_in(step);
+    g_autofree char *name = step_surge_name(step);
     const struct child_record *other = state_child(pacer->state, name);
-    if (step->stand_in == STAND_IN_SERVES)
+    if (step->surge == SURGE_SERVING)
         return child_is_up(other) ? PACER_GO : block(pacer, step, name, UNTIL_READY);
     bool taken = other != NULL || state_step(pacer->state, name) != NULL;
-    return taken && step_needs_stand_in(step, child) ? block(pacer, step, name, UNTIL_GONE)
-                                                     : PACER_GO;
+    return taken && step_needs_surge(step, child) ? block(pacer, step, name, UNTIL_GONE) : PACER_GO;
 }
 
 /* ---------------------------------------------------------------- all of it */
 
-enum pacer_answer pacer_ask_to_stop(struct pacer *pacer, const struct step *step,
-                                    const struct child_record *child)
+enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
+                                   const struct child_record *child)
 {
     uint32_t max_parallel = pacer->deployment->head->update->max_parallel;
     if (max_parallel > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) /* it may be serving */
         return block(pacer, step, child->node, UNTIL_HEARD);
     if (!child_serves(child)) return PACER_GO;
-    enum pacer_answer answer = ask_stand_in(pacer, step, child);
-    return answer == PACER_GO && max_parallel > 0 ? ask_peers(pacer, step, child) : answer;
+    enum pacer_decision decision = check_surge(pacer, step, child);
+    return decision == PACER_GO && max_parallel > 0 ? check_peers(pacer, step, child) : decision;
 }
 
-enum pacer_answer pacer_ask(struct pacer *pacer, const struct step *step)
+enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step)
 {
     const Brood__Deployment *head = pacer->deployment->head;
     if (step->target == NULL) { /* last, when what replaces it works */
         if (!pacer->deployment->gradual) return PACER_GO;
         return pacer->failed ? PACER_NEVER : pacer->open > 0 ? PACER_WAIT : PACER_GO;
     }
-    bool needs_turn = step->disrupts && step->stand_in == STAND_IN_NONE;
+    bool needs_turn = step->disrupts && step->surge == SURGE_NONE;
     bool full = head->update->max_parallel > 0 && pacer->busy >= head->update->max_parallel;
     const struct child_record *child = state_child(pacer->state, step->name);
     bool repairs = head->rolling_back && !child_is_up(child);
     if (needs_turn && full && !repairs) return PACER_WAIT;
     if (child != NULL && child->removing) return block(pacer, step, child->name, UNTIL_GONE);
-    enum pacer_answer answer = ask_predecessors(pacer, step);
-    if (answer == PACER_GO && step->disrupts && child != NULL &&
+    enum pacer_decision decision = check_predecessors(pacer, step);
+    if (decision == PACER_GO && step->disrupts && child != NULL &&
         !spec_equal(child_assigned_spec(child), step->target))
-        answer = pacer_ask_to_stop(pacer, step, child);
-    pacer->busy += answer == PACER_GO && needs_turn;
-    pacer->moving = pacer->moving || answer == PACER_GO;
-    return answer;
+        decision = pacer_may_stop(pacer, step, child);
+    pacer->busy += decision == PACER_GO && needs_turn;
+    pacer->moving = pacer->moving || decision == PACER_GO;
+    return decision;
 }

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #define FORMAT 2
-#define FIRST_WORDS "brood snapshot "
-#define FIRST_LINE FIRST_WORDS "2\n" /* with FORMAT */
+#define FILE_PREFIX "brood snapshot "
+#define FIRST_LINE FILE_PREFIX "2\n" /* with FORMAT */
 #define LINE_MAX_BYTES 32
 #define LENGTH_BYTES 4 /* before each record */
 #define DIGEST_BYTES 32
@@ -86,8 +86,8 @@ static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GEr
     const uint8_t *end = memchr(bytes, '\n', MIN(size_max, LINE_MAX_BYTES));
     g_autofree char *line = g_strndup((const char *)bytes, end == NULL ? 0 : (gsize)(end - bytes));
     guint64 format = 0;
-    if (!g_str_has_prefix(line, FIRST_WORDS) ||
-        !g_ascii_string_to_unsigned(line + strlen(FIRST_WORDS), 10, 1, G_MAXUINT32, &format,
+    if (!g_str_has_prefix(line, FILE_PREFIX) ||
+        !g_ascii_string_to_unsigned(line + strlen(FILE_PREFIX), 10, 1, G_MAXUINT32, &format,
                                     NULL)) {
         return refuse(error, "it is no snapshot of brood");
     }

@@ -93,7 +93,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
 {
     if (message->name == NULL || message->registration == NULL) return "a node has no name";
     struct node_record *node = node_new(message->name);
-    node_take_registration(node, message->registration);
+    node_copy_registration(node, message->registration);
     node->state = message->state;
     string_set(&node->reason, message->reason != NULL ? message->reason : "");
     node->eligible = message->eligible;
@@ -144,7 +144,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->restarts = message->restarts;
     shared_string_set(&child->previous_node, message->previous_node);
     child_set_handoff_state(child, message->handoff_state, 0);
-    if (message->status != NULL) child_take_status(child, message->status);
+    if (message->status != NULL) child_copy_status(child, message->status);
     /* Last, because the two calls above set these too. */
     child->has_run = message->has_run;
     child_set_rare(child, g_steal_pointer(&message->rare));

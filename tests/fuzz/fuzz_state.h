@@ -9,7 +9,7 @@
 void fuzz_apply(struct state *state, Brood__Command *command);
 /* A node and a child that runs on it. */
 void fuzz_run_child(struct state *state, const char *name, const char *node);
-/* A manifest with a stand-in and an order. */
+/* A manifest with a surge replica and an order. */
 Brood__Command *fuzz_release(const char *program);
 /* Aborts unless the state keeps its invariants, and a snapshot of it gives the same one again. */
 void fuzz_check_state(const struct state *state);

@@ -88,7 +88,7 @@ static bool runs(const struct child_record *child)
     return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING;
 }
 
-static const struct child_record *stand_in_of(const struct state *state, const char *name)
+static const struct child_record *surge_replica_of(const struct state *state, const char *name)
 {
     g_autofree char *its = g_strconcat(name, ".next", NULL);
     return state_child(state, its);
@@ -119,8 +119,8 @@ static void check_stop(const struct state *state, const struct child_record *chi
                    deployment->head->id, child->name, missing, allowed);
     }
     if (!deployment->head->update->start_first) return;
-    coverage_count(COVERED_STOOD_IN);
-    if (!runs(stand_in_of(state, child->name)))
+    coverage_count(COVERED_SURGE_SERVED);
+    if (!runs(surge_replica_of(state, child->name)))
         world_fail("%s stops %s, and nothing stands in", deployment->head->id, child->name);
 }
 
@@ -195,8 +195,8 @@ char *rollouts_unsettled(const struct state *state)
         const struct step *step = state_step(state, names[i]);
         if (step != NULL && step->deployment->head->state == DEPLOYMENT(RUNNING))
             return g_strdup_printf("%s is still running", step->deployment->head->id);
-        if (step == NULL && stand_in_of(state, names[i]) != NULL)
-            return g_strdup_printf("the stand-in of %s is left", names[i]);
+        if (step == NULL && surge_replica_of(state, names[i]) != NULL)
+            return g_strdup_printf("the surge replica of %s is left", names[i]);
     }
     return NULL;
 }

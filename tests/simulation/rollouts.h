@@ -13,7 +13,7 @@ void rollouts_close(void);
 /* Before any server applies an entry; and after the first one has. */
 void rollouts_before(const struct state *state);
 void rollouts_check(const struct state *state);
-/* A deployment that is still running, or a stand-in that is left; for g_free, or NULL. */
+/* A deployment that is still running, or a surge replica that is left; for g_free, or NULL. */
 char *rollouts_unsettled(const struct state *state);
 
 #endif

@@ -302,7 +302,7 @@ START_TEST(a_broken_release_fails_each_time_that_it_is_applied)
 }
 END_TEST
 
-START_TEST(a_broken_stand_in_never_touches_its_child)
+START_TEST(a_broken_surge_replica_never_touches_its_child)
 {
     DO(release(2, "'start_first':true"));
     bring_up("web-0.next"), crash("web-0.next");
@@ -424,7 +424,7 @@ START_TEST(a_peer_that_is_down_does_not_block_the_child_that_it_comes_after)
 }
 END_TEST
 
-START_TEST(a_stand_in_serves_on_when_its_rollout_is_superseded)
+START_TEST(a_surge_replica_serves_on_when_its_rollout_is_superseded)
 {
     DO(release(2, "'start_first':true"));
     pass("web-0.next");
@@ -548,7 +548,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, the_same_manifest_joins_and_a_write_to_a_child_supersedes);
     tcase_add_test(tests, the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet);
     tcase_add_test(tests, a_broken_release_fails_each_time_that_it_is_applied);
-    tcase_add_test(tests, a_broken_stand_in_never_touches_its_child);
+    tcase_add_test(tests, a_broken_surge_replica_never_touches_its_child);
     tcase_add_test(tests, a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job);
     tcase_add_test(tests, prune_takes_the_children_of_its_owner_alone_and_no_job);
     tcase_add_test(tests, a_child_that_is_stopped_on_trial_has_failed_and_stays_stopped);
@@ -557,7 +557,7 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_rollback_can_be_repeated_until_its_release_is_back);
     tcase_add_test(tests, a_rollback_starts_what_the_supervisor_has_stopped_with_the_release);
     tcase_add_test(tests, a_peer_that_is_down_does_not_block_the_child_that_it_comes_after);
-    tcase_add_test(tests, a_stand_in_serves_on_when_its_rollout_is_superseded);
+    tcase_add_test(tests, a_surge_replica_serves_on_when_its_rollout_is_superseded);
     tcase_add_test(tests, a_recovery_pauses_a_rollout);
     tcase_add_test(tests, generations_are_bounded_in_number_and_in_bytes);
     tcase_add_test(tests, deployments_are_bounded);

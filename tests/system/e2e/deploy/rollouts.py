@@ -71,7 +71,7 @@ def wait_starts(cluster, starts, count=3):
 
 
 def fewest_ready(cluster, since):
-    """The lowest number of running replicas and stand-ins after the deployment `since` was made."""
+    """The lowest number of running replicas and surge replicas after the deployment `since` was made."""
     ready, counts = set(), []
     for event in cluster.events(query="topic=child", server=cluster.wait_leader()):
         if event["name"].startswith("web-"):
@@ -218,7 +218,7 @@ def a_rollout_starts_first_keeps_its_order_and_outlives_a_node(cluster):
     (child,) = json.loads(done.stdout)["children"]
     expect(
         done.returncode == 10 and not child["ok"] and "no database" in child["last_output"],
-        f"a stand-in that fails: {done}",
+        f"a surge replica that fails: {done}",
     )
 
     never = web(cluster, "3", count=1, ready={"type": "notify", "timeout_ms": 600000})
