@@ -173,8 +173,10 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     /* What merely follows from an agent's report is not that node's doing. */
     if (command->kind_case != BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST) state->caller = NULL;
     sibling_restarts_advance(state);
-    deployments_advance(state);
-    places_review(state);
+    do { /* each of the two can store a child that concerns the other */
+        deployments_advance(state);
+        places_review(state);
+    } while (g_tree_nnodes(state->deployments->touched) > 0);
     state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
