@@ -4,11 +4,15 @@
 # To build and to run the examples.
 packages_build="libc6-dev ca-certificates $(build-aux/needs debian | tr '\n' ' ')"
 # For the tests besides.
-packages_test="curl jq wrk python3-yaml python3-jsonschema check bind9-dnsutils man-db clang binutils openssl xz-utils zstd shellcheck iproute2 nftables tcpdump"
-# For the suites `format`, `web` and `openapi`, which are skipped where these cannot be installed.
+packages_test="curl jq wrk python3-yaml python3-jsonschema check bind9-dnsutils man-db clang binutils openssl xz-utils zstd shellcheck flake8 iproute2 nftables tcpdump"
+# For the suites `format`, `format-python`, `web` and `openapi`, which are skipped where these cannot be installed.
 packages_format="clang-format-19"
+packages_format_python="black"
 packages_web="chromium chromium-driver"
 packages_openapi="nodejs npm"
+# For the suite `analysis`, and for tests/coverage.
+packages_analysis="clang-tidy-19"
+packages_coverage="gcovr"
 # For the test of a fresh machine.
 packages_fresh="debootstrap git iproute2"
 

@@ -21,14 +21,18 @@ include tests/system/linearizability/local.mk
 include tests/system/web/local.mk
 include tests/fuzz/local.mk
 include tests/bench/local.mk
+include tests/lint/local.mk
 include tests/system/torture/local.mk
 TESTS += $(check_PROGRAMS)
 if !HAVE_CHECK
 check-local:
 	@echo "error: Check is missing (Debian: check): no unit test was built. Install it, then configure again" >&2; exit 1
 endif
-EXTRA_DIST += tests/lib/patience.h tests/lint/check_rebuild tests/integration/guard_removed tests/lint/check_manual tests/system/operating/run tests/lint/check_arrows tests/lint/check_argument_order tests/system/examples/check tests/lint/check_purity tests/lint/pure_symbols tests/system/packages/run tests/system/fresh/run tests/system/fresh/boot
-EXTRA_DIST += tests/system/import tests/system/openapi
-EXTRA_DIST += $(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py $(srcdir)/tests/system/e2e/*/*.py)
-EXTRA_DIST += tests/system/daemons/run
-EXTRA_DIST += tests/lint/tree.py tests/lint/check_references tests/lint/check_sizes
+EXTRA_DIST += tests/README.md tests/coverage tests/lib/patience.h tests/integration/guard_removed \
+	tests/system/daemons/run tests/system/examples/check tests/system/fresh/boot tests/system/fresh/run tests/system/import \
+	tests/system/openapi tests/system/operating/run tests/system/packages/run \
+	$(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py $(srcdir)/tests/system/e2e/*/*.py)
+
+.PHONY: coverage
+coverage:
+	$(top_srcdir)/tests/coverage $(COVERAGE_TESTS)
