@@ -157,7 +157,7 @@ const struct command server_check_command = {
     .description =
         "Checks that a stopped server's data directory loads, and prints the range of its\n"
         "log and a hash of its state. Changes nothing.\n\n"
-        "All servers print_inspection the same sha256 for the same committed index. The last "
+        "All servers print the same sha256 for the same committed index. The last "
         "entries\n"
         "of a log may be uncommitted; /metrics shows a running cluster's commit index.",
     .options = {check_options},
