@@ -1,6 +1,5 @@
 #include "http/auth/audit.h"
 
-#include "base/decimal.h"
 #include "base/log.h"
 #include <glib.h>
 #include <pthread.h>
@@ -76,11 +75,7 @@ void audit_action(struct audit *audit, const struct audit_entry *entry, const ch
 {
     if (!audit->logs) return;
     g_autoptr(GString) line = begin_line(entry, outcome);
-    if (index != 0) {
-        char digits[DECIMAL_SIZE];
-        decimal_put(digits, index);
-        g_string_append(g_string_append(line, " index="), digits);
-    }
+    if (index != 0) g_string_append_printf(line, " index=%" G_GUINT64_FORMAT, index);
     write_line(audit, line);
 }
 
