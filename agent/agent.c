@@ -359,7 +359,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->launch = launch_new(options->name, options->data_dir);
     if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
-    agent->accounts = account_lookups_open(&agent->loop);
+    agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->channels = channels_open(&agent->loop);
     agent->handoffs =
         handoffs_open(&agent->loop, agent->channels, agent->supervisor, feed_event, agent);
@@ -388,7 +388,7 @@ void agent_close(struct agent *agent)
     logs_detach_all(agent->logs);
     warden_link_close(g_steal_pointer(&agent->link));
     child_checks_close(agent->checks);
-    account_lookups_close(agent->accounts);
+    job_pool_close(agent->accounts);
     artifact_needs_close(agent->artifacts);
     session_close(agent->session);
     agent_http_close(agent->http);

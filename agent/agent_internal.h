@@ -32,7 +32,7 @@ struct agent {
     GHashTable *unsaved; /* names whose records are still to be written: a full disk, a burst */
     struct reports *reports;
     struct launch *launch;
-    struct account_lookups *accounts;
+    struct job_pool *accounts;
     GHashTable *awaited;    /* name → struct awaited_start: waits for its files or its user */
     uv_work_t own_lookup;   /* of the agent's own user */
     GQueue queued_starts;   /* those of `awaited` that wait for their batch */

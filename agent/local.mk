@@ -4,7 +4,6 @@ agent_libagent_a_SOURCES = \
 	agent/agent.c agent/agent.h \
 	agent/agent_http.c agent/agent_http.h \
 	agent/agent_internal.h \
-	agent/disk_thread.c agent/disk_thread.h \
 	agent/effects.c \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \

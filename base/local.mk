@@ -2,6 +2,7 @@
 noinst_LIBRARIES += base/libbase.a
 base_libbase_a_SOURCES = \
 	base/address.c base/address.h \
+	base/background.c base/background.h \
 	base/clock.h \
 	base/compare.h \
 	base/deadline.c base/deadline.h base/descriptor_table.h \
@@ -14,6 +15,7 @@ base_libbase_a_SOURCES = \
 	base/hash.h \
 	base/heap_trim.c base/heap_trim.h \
 	base/hex.h \
+	base/job_pool.c base/job_pool.h \
 	base/little_endian.h \
 	base/log.c base/log.h \
 	base/log_format.c base/log_format.h \

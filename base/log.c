@@ -1,5 +1,6 @@
 #include "base/log.h"
 
+#include "base/background.h"
 #include "base/clock.h"
 #include "base/trace.h"
 #include <errno.h>
@@ -8,7 +9,6 @@
 #include <poll.h>
 #include <pthread.h>
 #include <semaphore.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/mman.h>
@@ -111,7 +111,6 @@ static void write_pass(void)
 
 static void *run_writer(void *data)
 {
-    pthread_setname_np(pthread_self(), "log");
     for (;; g_usleep(BATCH_US)) {
         sem_wait(&queue.wake);
         while (sem_trywait(&queue.wake) == 0) {}
@@ -250,14 +249,8 @@ void log_start(const char *program)
     sem_init(&queue.wake, 0, 0);
     queue.format = (struct log_format){program, log_stderr_is_journal()};
 
-    /* With SIGPIPE, SIGXFSZ and SIGTTOU blocked, a write cannot end or stop the process. */
-    sigset_t all, before;
-    pthread_t writer;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int code = pthread_create(&writer, NULL, run_writer, NULL);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (code != 0) g_error("start the log: %s", g_strerror(code));
+    /* It blocks SIGPIPE, SIGXFSZ and SIGTTOU, so a write cannot end or stop the process. */
+    g_thread_unref(background_thread_start("log", run_writer, NULL, NULL));
     queue.ring = ring;
 
     setvbuf(stream, NULL, _IOLBF, 0);

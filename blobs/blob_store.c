@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
+#include "base/job_pool.h"
 #include "base/new_file.h"
 #include "client/download.h"
 #include "client/summed_file.h"
@@ -37,7 +38,7 @@ struct blob_store {
     struct blob_store_options options; /* without data_dir */
     char *folder;
     struct controlplane *plane;
-    GThreadPool *threads; /* not libuv's pool, in which Raft writes; the transfers bound it */
+    struct job_pool *pool; /* not libuv's pool, in which Raft writes; the transfers bound it */
     atomic_bool closed;
 
     GMutex mutex; /* of the rest; never held across I/O */
@@ -48,11 +49,6 @@ struct blob_store {
     GQueue transfers[BLOB_TRANSFERS];    /* the caller of each, borrowed */
     uint64_t window_ms, window_revision; /* at which the current window began */
     bool log_is_busy;
-};
-
-struct task {
-    void (*run)(void *data);
-    void *data;
 };
 
 /* ------------------------------------------------------------------ the table of files */
@@ -384,22 +380,11 @@ void blob_store_sweep(struct blob_store *store)
 
 /* ------------------------------------------------------------------ opening and closing */
 
-static void run_task(void *item, void *data)
-{
-    g_autofree struct task *task = item;
-    (void)data;
-    task->run(task->data);
-}
-
 void blob_store_run(struct blob_store *store, void (*task)(void *data), void *data)
 {
     g_mutex_lock(&store->mutex);
     bool closed = store->closed;
-    if (!closed && store->threads == NULL)
-        store->threads = g_thread_pool_new(run_task, NULL, -1, FALSE, NULL);
-    if (!closed)
-        g_thread_pool_push(store->threads,
-                           g_memdup2(&(struct task){task, data}, sizeof(struct task)), NULL);
+    if (!closed) job_pool_submit(store->pool, task, NULL, data);
     g_mutex_unlock(&store->mutex);
     if (closed) task(data);
 }
@@ -411,6 +396,7 @@ struct blob_store *blob_store_open(const struct blob_store_options *options,
     store->options = *options;
     store->folder = g_build_filename(g_steal_pointer(&store->options.data_dir), "blobs", NULL);
     store->plane = plane;
+    store->pool = job_pool_open(NULL, JOB_POOL_UNLIMITED);
     store->files = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     store->claims = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_mutex_init(&store->mutex);
@@ -431,11 +417,12 @@ void blob_store_close(struct blob_store *store)
     g_mutex_lock(&store->mutex);
     store->closed = true;
     g_mutex_unlock(&store->mutex);
-    if (store->threads != NULL) g_thread_pool_free(g_steal_pointer(&store->threads), FALSE, TRUE);
+    job_pool_wait(store->pool, JOB_POOL_FOREVER);
 }
 
 void blob_store_free(struct blob_store *store)
 {
+    job_pool_close(store->pool);
     g_hash_table_unref(store->files);
     g_hash_table_unref(store->claims);
     g_cond_clear(&store->unclaimed);

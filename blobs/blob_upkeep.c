@@ -1,10 +1,11 @@
 #include "blobs/blob_upkeep.h"
+#include "base/background.h"
 #include "base/clock.h"
 #include "base/message.h"
 #include "raft_fsm/blobs.h"
 #include <stdatomic.h>
 
-#define ROUND_US 1000000
+#define ROUND_MS 1000
 #define CONTACT_MS 1000 /* the state of a follower that has heard nothing for longer may be old */
 #define RETRY_MS 10000
 
@@ -15,8 +16,7 @@ struct blob_upkeep {
     GHashTable *unused; /* a blob's modify_index, as text → since when */
     uint64_t retry_ms;  /* no copying before then */
     atomic_uint missing;
-    GThread *thread;
-    GAsyncQueue *stop;
+    struct periodic *task;
 };
 
 static void on_removed(struct operation *operation)
@@ -100,17 +100,14 @@ static void run_round(struct blob_upkeep *upkeep, const struct server_status *st
     if (copies && missing > 0) upkeep->retry_ms = clock_boot_ms() + RETRY_MS;
 }
 
-static void *run(void *data)
+static void run(void *data)
 {
     struct blob_upkeep *upkeep = data;
-    while (g_async_queue_timeout_pop(upkeep->stop, ROUND_US) == NULL) {
-        struct server_status status;
-        server_status_get(upkeep->plane->status, &status);
-        bool follows = status.leader_id != 0 && status.leader_id != status.id &&
-                       status.last_contact_ms < CONTACT_MS;
-        if (!status.failed && (status.leads || follows)) run_round(upkeep, &status);
-    }
-    return NULL;
+    struct server_status status;
+    server_status_get(upkeep->plane->status, &status);
+    bool follows = status.leader_id != 0 && status.leader_id != status.id &&
+                   status.last_contact_ms < CONTACT_MS;
+    if (!status.failed && (status.leads || follows)) run_round(upkeep, &status);
 }
 
 struct blob_upkeep *blob_upkeep_open(struct blob_store *store, struct controlplane *plane,
@@ -121,16 +118,13 @@ struct blob_upkeep *blob_upkeep_open(struct blob_store *store, struct controlpla
     upkeep->plane = plane;
     upkeep->grace_ms = grace_ms;
     upkeep->unused = unused_new();
-    upkeep->stop = g_async_queue_new();
-    upkeep->thread = g_thread_new("blobs", run, upkeep);
+    upkeep->task = periodic_start("blobs", ROUND_MS, run, upkeep, NULL);
     return upkeep;
 }
 
 void blob_upkeep_close(struct blob_upkeep *upkeep)
 {
-    g_async_queue_push(upkeep->stop, upkeep);
-    g_thread_join(upkeep->thread);
-    g_async_queue_unref(upkeep->stop);
+    periodic_stop(upkeep->task);
     g_hash_table_unref(upkeep->unused);
     g_free(upkeep);
 }

@@ -1,5 +1,6 @@
 #include "controlplane/backups.h"
 #include "base/clock.h"
+#include "base/job_pool.h"
 #include "controlplane/backup_files.h"
 #include "controlplane/controlplane.h"
 
@@ -7,9 +8,10 @@
 #define RETRY_MS 60000 /* after one could not be stored */
 #define SLOW_MS 60000  /* a disk that takes longer is trouble itself */
 
-/* The work of one thread, which may outlive its snapshot_copies. */
+/* It may outlive its snapshot_copies. */
 struct job {
-    gint references, over, ends; /* atomic */
+    struct snapshot_copies *owner;
+    gint ends; /* atomic */
     struct snapshot_copies_options options;
     char *folder;
     bool copies;                /* else it only looks for the newest one */
@@ -25,6 +27,7 @@ struct snapshot_copies {
     uint64_t server_id;
     struct snapshot_copies_options options;
     uv_timer_t timer;
+    struct job_pool *pool;
     struct job *job;               /* that is under way; or NULL */
     uint64_t job_since_ms;         /* by the loop's clock */
     bool looked;                   /* since it leads: newest_ms is known */
@@ -34,16 +37,7 @@ struct snapshot_copies {
 
 /* ------------------------------------------------------------------ the thread */
 
-static void job_unref(struct job *job)
-{
-    if (job == NULL || !g_atomic_int_dec_and_test(&job->references)) return;
-    snapshot_file_free(job->copy);
-    g_clear_error(&job->error);
-    g_free(job->folder);
-    g_free(job);
-}
-
-static void *job_run(void *data)
+static void job_run(void *data)
 {
     struct job *job = data;
     bool good = copy_folder_newest(job->folder, &job->newest_ms, &job->error);
@@ -55,15 +49,14 @@ static void *job_run(void *data)
         good = good && copy_folder_tidy(job->folder, job->at_ms, job->options.keep, &job->error);
     }
     g_clear_pointer(&job->copy, snapshot_file_free);
-    g_atomic_int_set(&job->over, 1);
-    job_unref(job);
-    return NULL;
 }
+
+static void on_job_done(void *data, bool abandoned);
 
 static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy)
 {
     struct job *job = g_new0(struct job, 1);
-    job->references = 2;
+    job->owner = copies;
     job->options = copies->options;
     job->folder = g_strdup(copies->options.folder);
     job->copy = copy;
@@ -71,13 +64,7 @@ static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy
     job->at_ms = clock_wall_ms();
     copies->job = job;
     copies->job_since_ms = uv_now(copies->timer.loop);
-    GThread *thread = g_thread_try_new("copies", job_run, job, &job->error);
-    if (thread != NULL) {
-        g_thread_unref(thread);
-    } else {
-        job->over = 1;
-        job_unref(job);
-    }
+    job_pool_submit(copies->pool, job_run, on_job_done, job);
 }
 
 /* ------------------------------------------------------------------ the loop */
@@ -108,7 +95,6 @@ static void job_finish(struct snapshot_copies *copies)
     /* Listing the folder does not clear a failure: only a stored copy does. */
     if (job->error != NULL || job->copies || copies->published.trouble[0] == '\0')
         publish(copies, job->error != NULL ? job->error->message : "");
-    job_unref(job);
 }
 
 /* Also when the clock has been put back before that moment. */
@@ -140,7 +126,6 @@ static void on_look(uv_timer_t *timer)
 {
     struct snapshot_copies *copies = timer->data;
     struct server_status status;
-    if (copies->job != NULL && g_atomic_int_get(&copies->job->over)) job_finish(copies);
     server_status_get(copies->plane->status, &status);
     if (!status.leads) { /* another server may add copies to this folder */
         copies->looked = false;
@@ -163,6 +148,18 @@ static void on_look(uv_timer_t *timer)
     }
 }
 
+static void on_job_done(void *data, bool abandoned)
+{
+    struct job *job = data;
+    if (!abandoned) {
+        job_finish(job->owner);
+        on_look(&job->owner->timer);
+    }
+    g_clear_error(&job->error);
+    g_free(job->folder);
+    g_free(job);
+}
+
 struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
                                              uint64_t server_id,
                                              const struct snapshot_copies_options *options)
@@ -173,6 +170,7 @@ struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplan
     copies->plane = plane;
     copies->server_id = server_id;
     copies->options = *options;
+    copies->pool = job_pool_open(loop, 1);
     uv_timer_init(loop, &copies->timer);
     copies->timer.data = copies;
     uv_timer_start(&copies->timer, on_look, LOOK_MS, LOOK_MS);
@@ -183,12 +181,11 @@ void snapshot_copies_close(struct snapshot_copies *copies)
 {
     if (copies == NULL) return;
     if (copies->job != NULL) g_atomic_int_set(&copies->job->ends, 1);
+    job_pool_close(copies->pool);
     uv_close((uv_handle_t *)&copies->timer, NULL);
 }
 
 void snapshot_copies_free(struct snapshot_copies *copies)
 {
-    if (copies == NULL) return;
-    job_unref(copies->job);
     g_free(copies);
 }

@@ -1,11 +1,11 @@
 #include "http/http_thread.h"
 
+#include "base/background.h"
 #include "base/error.h"
 #include "http/forward.h"
 #include "model/limits.h"
 
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -269,11 +269,11 @@ static struct http_driver *open_driver(struct http_thread *thread, int listen_fd
     return http_driver_open(&thread->loop, &options, error);
 }
 
-static void thread_main(void *data)
+static void *thread_main(void *data)
 {
     struct http_thread *thread = data;
-    prctl(PR_SET_NAME, "http");
     uv_run(&thread->loop, UV_RUN_DEFAULT);
+    return NULL;
 }
 
 static void close_handle(uv_handle_t *handle, void *data)
@@ -287,9 +287,10 @@ static bool start_thread(struct http_thread *thread, GError **error)
     thread->async.data = thread->wait_timer.data = thread;
     uv_timer_init(&thread->loop, &thread->wait_timer);
     int code = uv_async_init(&thread->loop, &thread->async, on_async);
-    if (code == 0) code = uv_thread_create(&thread->thread, thread_main, thread);
-    if (code == 0) return true;
-    return error_set(error, ERROR_FAILED, "start an HTTP thread: %s", uv_strerror(code));
+    if (code != 0)
+        return error_set(error, ERROR_FAILED, "start an HTTP thread: %s", uv_strerror(code));
+    thread->thread = background_thread_start("http", thread_main, thread, error);
+    return thread->thread != NULL;
 }
 
 static void client_closed(void *data)
@@ -360,7 +361,7 @@ void http_thread_close(struct http_thread *thread)
     thread->close_requested = true;
     uv_async_send(&thread->async);
     g_mutex_unlock(&thread->mutex);
-    uv_thread_join(&thread->thread);
+    g_thread_join(thread->thread);
     thread->started = false;
 }
 

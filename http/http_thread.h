@@ -29,7 +29,7 @@ struct http_thread {
     struct http_server *server;
     struct controlplane *plane;
 
-    uv_thread_t thread;
+    GThread *thread;
     bool started;
     uv_loop_t loop;
     uv_timer_t wait_timer; /* the next waiter that is due */

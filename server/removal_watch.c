@@ -1,6 +1,6 @@
 #include "server/removal_watch.h"
 
-#include "base/error.h"
+#include "base/background.h"
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/tokens.h"
@@ -13,7 +13,7 @@
 
 struct removal_watch {
     struct cluster_client client;
-    pthread_t thread;
+    GThread *thread;
     struct server *server;
     struct controlplane *plane;
     struct server_identity *identity;
@@ -146,8 +146,8 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
         /* Without a certificate this is the only server, so the requests go to itself. */
         if (strcmp(client_scheme(watch->client.http), "http") == 0)
             client_set_token(watch->client.http, tokens->local);
-        if (pthread_create(&watch->thread, NULL, run, &watch->client) == 0) return watch;
-        error_set(error, ERROR_AGAIN, "cannot start a thread");
+        watch->thread = background_thread_start("removal", run, &watch->client, error);
+        if (watch->thread != NULL) return watch;
         cluster_client_close(&watch->client);
     }
     watch_free(watch);
@@ -158,7 +158,7 @@ void removal_watch_close(struct removal_watch *watch)
 {
     if (watch == NULL) return;
     cluster_client_cancel(&watch->client);
-    pthread_join(watch->thread, NULL);
+    g_thread_join(watch->thread);
     cluster_client_close(&watch->client);
     watch_free(watch);
 }

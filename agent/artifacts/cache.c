@@ -2,6 +2,7 @@
 #include "agent/artifacts/tree.h"
 #include "base/error.h"
 #include "base/hex.h"
+#include "base/job_pool.h"
 #include "base/message.h"
 #include "model/spec/artifact.h"
 #include <string.h>
@@ -16,6 +17,7 @@ enum pool { POOL_DISK, POOL_BLOBS, POOL_URLS, POOLS };
 enum job_kind { JOB_LOOK, JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
 
 struct job {
+    struct artifact_cache *cache;
     enum job_kind kind;
     char *folder;                 /* "" for JOB_MEASURE */
     struct artifact_order *order; /* of JOB_FETCH */
@@ -42,9 +44,8 @@ struct entry {
 struct artifact_cache {
     struct artifact_cache_options options;
     char *path;
-    GThreadPool *pools[POOLS];
-    GAsyncQueue *finished; /* struct job */
-    uv_async_t wake;
+    struct job_pool *pools[POOLS];
+    atomic_bool closing;
     GHashTable *jobs;    /* folder → the one job that works on it */
     GHashTable *present; /* the folders that their last job has found or made */
     GHashTable *entries; /* file name → struct entry; JOB_MEASURE's while there is one */
@@ -94,10 +95,11 @@ static void make_printable(GError *error)
         if (g_ascii_iscntrl(*c)) *c = '?';
 }
 
-static void run(void *item, void *data)
+static void run(void *data)
 {
-    struct job *job = item;
-    struct artifact_cache *cache = data;
+    struct job *job = data;
+    struct artifact_cache *cache = job->cache;
+    if (cache->closing) return;
     g_autofree char *path = g_build_filename(cache->path, job->folder, NULL);
     switch (job->kind) {
     case JOB_LOOK: job->present = access(path, F_OK) == 0; break;
@@ -109,8 +111,6 @@ static void run(void *item, void *data)
     case JOB_MEASURE: measure(cache); break;
     }
     if (job->error != NULL) make_printable(job->error);
-    g_async_queue_push(cache->finished, job);
-    uv_async_send(&cache->wake);
 }
 
 /* ---------------------------------------------------------------- jobs and their waits */
@@ -142,16 +142,19 @@ static enum pool pool_of(const struct job *job)
     return POOL_BLOBS;
 }
 
+static void job_finish(void *data, bool abandoned);
+
 static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, const char *folder,
                              struct artifact_order *order)
 {
     struct job *job = g_new0(struct job, 1);
+    job->cache = cache;
     job->kind = kind;
     job->folder = g_strdup(folder);
     job->order = order;
     g_hash_table_insert(cache->jobs, job->folder, job);
     if (kind == JOB_REMOVE) g_hash_table_remove(cache->present, folder);
-    g_thread_pool_push(cache->pools[pool_of(job)], job, NULL);
+    job_pool_submit(cache->pools[pool_of(job)], run, job_finish, job);
     return job;
 }
 
@@ -243,8 +246,11 @@ static void remove_oldest(struct artifact_cache *cache)
 
 /* ---------------------------------------------------------------- the whole */
 
-static void job_finish(struct artifact_cache *cache, struct job *job)
+static void job_finish(void *data, bool abandoned)
 {
+    if (abandoned) return; /* it is freed with the table of jobs */
+    struct job *job = data;
+    struct artifact_cache *cache = job->cache;
     g_hash_table_steal(cache->jobs, job->folder);
     if (job->present) g_hash_table_add(cache->present, g_strdup(job->folder));
     else g_hash_table_remove(cache->present, job->folder);
@@ -267,13 +273,6 @@ static void job_finish(struct artifact_cache *cache, struct job *job)
     job_free(job);
 }
 
-static void on_wake(uv_async_t *wake)
-{
-    struct artifact_cache *cache = wake->data;
-    for (int count = g_async_queue_length(cache->finished); count > 0; count--)
-        job_finish(cache, g_async_queue_pop(cache->finished));
-}
-
 struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
                                            const struct artifact_cache_options *options)
 {
@@ -281,13 +280,10 @@ struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
     cache->options = *options;
     cache->path = g_build_filename(options->data_dir, ARTIFACTS_DIRECTORY, NULL);
     for (int i = 0; i < POOLS; i++)
-        cache->pools[i] = g_thread_pool_new(run, cache, THREADS, FALSE, NULL);
-    cache->finished = g_async_queue_new();
+        cache->pools[i] = job_pool_open(loop, THREADS);
     cache->jobs = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, job_free);
     cache->present = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     cache->entries = entries_new();
-    uv_async_init(loop, &cache->wake, on_wake);
-    cache->wake.data = cache;
     return cache;
 }
 
@@ -297,20 +293,17 @@ static void cancel_job(void *folder, void *job, void *data)
     ((struct job *)job)->cancelled = true;
 }
 
-static void on_closed(uv_handle_t *wake)
-{
-    g_free(wake->data);
-}
-
 void artifact_cache_close(struct artifact_cache *cache)
 {
+    cache->closing = true;
     g_hash_table_foreach(cache->jobs, cancel_job, NULL);
-    for (int i = 0; i < POOLS; i++)
-        g_thread_pool_free(cache->pools[i], TRUE, TRUE);
-    g_async_queue_unref(cache->finished);
+    for (int i = 0; i < POOLS; i++) {
+        job_pool_wait(cache->pools[i], JOB_POOL_FOREVER);
+        job_pool_close(cache->pools[i]);
+    }
     g_hash_table_unref(cache->jobs);
     g_hash_table_unref(cache->present);
     g_hash_table_unref(cache->entries);
     g_free(cache->path);
-    uv_close((uv_handle_t *)&cache->wake, on_closed);
+    g_free(cache);
 }

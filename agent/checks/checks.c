@@ -118,7 +118,7 @@ static Brood__Assignment *with_command(const Brood__Assignment *assignment, char
  * `launch` and `accounts`, copies the rest. The loop calls `found` once, with an order that the
  * check_order owns, or with NULL and the reason. */
 static struct check_order *
-check_order_begin(uv_loop_t *loop, struct launch *launch, struct account_lookups *accounts,
+check_order_begin(uv_loop_t *loop, struct launch *launch, struct job_pool *accounts,
                   const Brood__Assignment *assignment, const Brood__ChildStatus *status,
                   char **command, size_t count, bool weak,
                   void (*found)(const struct launch_order *order, const char *failure, void *data),
@@ -153,7 +153,7 @@ static void check_order_free(struct check_order *order)
 struct child_checks {
     uv_loop_t *loop;
     struct launch *launch;
-    struct account_lookups *accounts; /* separate, so that checks never delay a start */
+    struct job_pool *accounts; /* separate, so that checks never delay a start */
     struct child_checks_hooks hooks;
     struct deadline timer;
     GHashTable *subjects; /* name → struct subject, owned */
@@ -551,7 +551,7 @@ struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
     struct child_checks *checks = g_new0(struct child_checks, 1);
     checks->loop = loop;
     checks->launch = launch;
-    checks->accounts = account_lookups_open(loop);
+    checks->accounts = job_pool_open(loop, ACCOUNT_LOOKUP_THREADS);
     checks->hooks = *hooks;
     deadline_open(&checks->timer, loop, on_deadline, checks);
     checks->subjects = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, subject_free);
@@ -564,7 +564,7 @@ void child_checks_close(struct child_checks *checks)
 {
     if (checks == NULL) return;
     g_hash_table_destroy(checks->subjects);
-    account_lookups_close(checks->accounts);
+    job_pool_close(checks->accounts);
     g_tree_destroy(checks->due);
     port_owners_free(checks->owners);
     g_free(checks->address);

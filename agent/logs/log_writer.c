@@ -2,6 +2,7 @@
 #include "agent/decide/formats/log_line.h"
 #include "agent/logs/log_file.h"
 #include "agent/session/waits.h"
+#include "base/background.h"
 #include "base/clock.h"
 #include "model/limits.h"
 #include <errno.h>
@@ -188,7 +189,7 @@ struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
     uv_async_init(loop, &writer->tell, on_tell);
     uv_unref((uv_handle_t *)&writer->tell); /* it must not keep the loop alive */
     writer->tell.data = writer;
-    writer->thread = g_thread_new("output", run, writer);
+    writer->thread = background_thread_start("output", run, writer, NULL);
     return writer;
 }
 

@@ -4,6 +4,7 @@
 #define BROOD_AGENT_START_ACCOUNT_H
 
 #include "agent/decide/start_failure.h"
+#include "base/job_pool.h"
 #include "warden/protocol.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -22,14 +23,13 @@ bool account_find(const char *user, struct account *account, struct start_failur
 void account_copy(struct account *copy, const struct account *account);
 void account_clear(struct account *account);
 
-struct account_lookups;
-struct account_lookups *account_lookups_open(uv_loop_t *loop);
-/* Does not wait for look-ups in progress. Accepts NULL. */
-void account_lookups_close(struct account_lookups *lookups);
+/* Of a pool of their own, so that stuck look-ups do not use up libuv's threads. */
+#define ACCOUNT_LOOKUP_THREADS 4
 
 struct account_lookup;
-/* Calls `found` once, from the loop. If `account` is NULL, `failure` says why. */
-struct account_lookup *account_lookup_begin(struct account_lookups *lookups, const char *user,
+/* Calls `found` once, from the pool's loop, unless the pool is closed first. If `account` is NULL,
+ * `failure` says why. */
+struct account_lookup *account_lookup_begin(struct job_pool *pool, const char *user,
                                             void (*found)(const struct account *account,
                                                           const struct start_failure *failure,
                                                           void *data),

@@ -1,11 +1,11 @@
 #include "agent/store/store.h"
 #include "agent/decide/formats/end_mark.h"
-#include "agent/disk_thread.h"
 #include "agent/session/waits.h"
 #include "agent/store/record_file.h"
 #include "agent/store/secret_files.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
+#include "base/job_pool.h"
 #include "base/message.h"
 #include "base/small_file.h"
 #include <errno.h>
@@ -16,6 +16,9 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+/* A buffered write takes under a millisecond; the kernel's throttling adds tenths of a second. */
+#define WRITE_TIMEOUT_MS 1000
 
 #define MANY_US (100 * G_TIME_SPAN_MILLISECOND) /* far below the disk thread's patience */
 
@@ -33,7 +36,7 @@ struct write {
 
 struct store {
     char *directory;
-    struct disk_thread *disk; /* all writes */
+    struct job_pool *disk; /* does all writes, so that a stalled disk cannot stall the loop */
     struct record_file *records;
     struct secret_files *secrets;
     struct identity identity;
@@ -79,7 +82,7 @@ struct store *store_open(const char *directory, const struct secret_keys *keys, 
     if (open_identity(store, error) &&
         (store->records = record_file_open(records, error)) != NULL) {
         store->secrets = secret_files_open(directory, keys, store->records);
-        store->disk = disk_thread_new();
+        store->disk = job_pool_open(NULL, JOB_POOL_DEDICATED);
         return store;
     }
     store_close(store);
@@ -96,7 +99,9 @@ static void clear_write(struct store *store)
 
 void store_close(struct store *store)
 {
-    if (store == NULL || !disk_thread_close(store->disk)) return;
+    if (store == NULL) return;
+    if (store->disk != NULL && !job_pool_wait(store->disk, 0)) return; /* a write still uses it */
+    job_pool_close(store->disk);
     clear_write(store);
     g_free(store->directory);
     g_free(store->pid_file);
@@ -202,13 +207,14 @@ static void write_in_thread(void *data)
  * simply try again. */
 static bool submit(struct store *store, struct write write, GError **error)
 {
-    if (!disk_thread_is_busy(store->disk)) {
+    if (job_pool_wait(store->disk, 0)) {
         clear_write(store);
         write.name = store->name = g_strdup(write.name);
         write.bytes = store->bytes = g_memdup2(write.bytes, write.size);
         if (write.records != NULL) g_ptr_array_ref(write.records);
         store->write = write;
-        if (disk_thread_run(store->disk, write_in_thread, store)) {
+        job_pool_submit(store->disk, write_in_thread, NULL, store);
+        if (job_pool_wait(store->disk, WRITE_TIMEOUT_MS)) {
             if (store->error == NULL) return true;
             g_propagate_error(error, g_steal_pointer(&store->error));
             return false;
@@ -285,7 +291,7 @@ static void read_record(const struct record *stored, void *data)
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error)
 {
-    g_assert(!disk_thread_is_busy(store->disk));
+    g_assert(job_pool_wait(store->disk, 0));
     struct reader reader = {store->secrets, found, data};
     return record_file_each(store->records, read_record, &reader, error);
 }

@@ -1,4 +1,5 @@
 #include "controlplane/consensus/aio_release.h"
+#include "base/job_pool.h"
 
 #include <glib.h>
 #include <linux/aio_abi.h>
@@ -7,22 +8,20 @@
 int __real_io_destroy(aio_context_t context);
 int __wrap_io_destroy(aio_context_t context);
 
-static GThreadPool *releasing;
+static struct job_pool *releasing;
 static gsize released;
 
 /* It has no other error than a context that does not exist. */
-static void release(void *context, void *data)
+static void release(void *context)
 {
-    (void)data;
     __real_io_destroy((aio_context_t)context);
 }
 
 void aio_release_begin(void)
 {
     if (g_atomic_pointer_get(&releasing) != NULL) return;
-    GThreadPool *pool = g_thread_pool_new(release, NULL, 1, FALSE, NULL);
-    if (!g_atomic_pointer_compare_and_exchange(&releasing, NULL, pool))
-        g_thread_pool_free(pool, FALSE, FALSE);
+    struct job_pool *pool = job_pool_open(NULL, 1);
+    if (!g_atomic_pointer_compare_and_exchange(&releasing, NULL, pool)) job_pool_close(pool);
 }
 
 uint64_t aio_release_count(void)
@@ -32,9 +31,9 @@ uint64_t aio_release_count(void)
 
 int __wrap_io_destroy(aio_context_t context)
 {
-    GThreadPool *pool = g_atomic_pointer_get(&releasing);
-    if (pool == NULL || !g_thread_pool_push(pool, (void *)context, NULL))
-        return __real_io_destroy(context);
+    struct job_pool *pool = g_atomic_pointer_get(&releasing);
+    if (pool == NULL) return __real_io_destroy(context);
+    job_pool_submit(pool, release, NULL, (void *)context);
     g_atomic_pointer_add(&released, 1);
     return 0;
 }

@@ -1,4 +1,3 @@
-#include "agent/disk_thread.h"
 #include "agent/store/store.h"
 #include "base/error.h"
 #include "base/folder.h"
@@ -386,28 +385,6 @@ START_TEST(a_directory_that_cannot_be_made_is_an_error)
 }
 END_TEST
 
-static void read_a_byte(void *fd)
-{
-    char byte;
-    g_assert(read(*(int *)fd, &byte, 1) == 1);
-}
-
-START_TEST(a_disk_that_stands_still_is_not_waited_for)
-{
-    struct disk_thread *thread = disk_thread_new();
-    int ends[2];
-    ck_assert_int_eq(pipe(ends), 0);
-    ck_assert(!disk_thread_run(thread, read_a_byte, &ends[0]));
-    ck_assert(disk_thread_is_busy(thread));
-    ck_assert(!disk_thread_close(thread));
-    ck_assert_int_eq(write(ends[1], "12", 2), 2);
-    while (disk_thread_is_busy(thread))
-        g_usleep(1000);
-    ck_assert(disk_thread_run(thread, read_a_byte, &ends[0]));
-    ck_assert(disk_thread_close(thread));
-}
-END_TEST
-
 /* Opening a FIFO blocks until it has a reader. */
 START_TEST(no_write_begins_while_another_one_hangs)
 {
@@ -447,7 +424,6 @@ Suite *suite_store(void)
     tcase_add_test(records, a_file_that_cannot_be_written_anew_stays);
     tcase_add_test(records, a_lease_is_kept_within_one_boot);
     tcase_add_test(records, a_directory_that_cannot_be_made_is_an_error);
-    tcase_add_test(records, a_disk_that_stands_still_is_not_waited_for);
     tcase_add_test(records, no_write_begins_while_another_one_hangs);
     suite_add_tcase(suite, records);
     return suite;

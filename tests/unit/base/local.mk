@@ -4,6 +4,7 @@ check_PROGRAMS += tests/unit/base/test_base
 tests_unit_base_test_base_SOURCES = \
 	tests/unit/base/suites.h \
 	tests/unit/base/test_address.c \
+	tests/unit/base/test_background.c \
 	tests/unit/base/test_deadline.c \
 	tests/unit/base/test_delta.c \
 	tests/unit/base/test_error.c \

@@ -5,6 +5,7 @@
 #include <check.h>
 
 TCase *address_tests(void);
+TCase *background_tests(void);
 TCase *deadline_tests(void);
 TCase *delta_tests(void);
 TCase *error_tests(void);

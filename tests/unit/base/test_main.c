@@ -5,6 +5,7 @@ int main(void)
 {
     Suite *suite = suite_create("base");
     suite_add_tcase(suite, address_tests());
+    suite_add_tcase(suite, background_tests());
     suite_add_tcase(suite, deadline_tests());
     suite_add_tcase(suite, delta_tests());
     suite_add_tcase(suite, error_tests());
