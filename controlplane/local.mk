@@ -44,9 +44,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
-	controlplane/peers/credential_watch.c controlplane/peers/credential_watch.h \
 	controlplane/peers/peer_connection.c \
-	controlplane/peers/peer_credentials.c controlplane/peers/peer_credentials.h \
 	controlplane/peers/peer_frame.c controlplane/peers/peer_frame.h \
 	controlplane/peers/peer_handshake.c \
 	controlplane/peers/peer_hello.c controlplane/peers/peer_hello.h \

@@ -112,10 +112,10 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     status->snapshot_age_ms = raft_node_snapshot_age_ms(node);
     for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++)
         status->interventions[i] = raft_node_interventions(node, (enum raft_guard_hazard)i);
-    const char *fault;
-    status->certificate_good_until = peer_stream_good_until(raft_node_peers(node), &fault);
-    g_strlcpy(status->credentials_fault, fault != NULL ? fault : "",
-              sizeof status->credentials_fault);
+    struct tls_watch *credentials = peer_stream_credentials(raft_node_peers(node));
+    g_autoptr(tls_credentials) current = tls_watch_current(credentials);
+    status->certificate_good_until = current != NULL ? current->identity.expires_s : 0;
+    tls_watch_get_error(credentials, status->credentials_fault, sizeof status->credentials_fault);
 }
 
 static size_t read_peers(const struct raft_node *node, struct server_peer *peers, size_t size_max)

@@ -1,11 +1,11 @@
 #include "server/readmission.h"
+#include "base/decimal.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/message.h"
 #include "base/random.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
-#include "controlplane/peers/peer_credentials.h"
 #include "server/cluster_client.h"
 #include <unistd.h>
 
@@ -18,7 +18,7 @@ struct readmission {
     struct cluster_client client;
     const char *data_dir, *damage;
     const Brood__ServerSelf *self;
-    const struct peer_options *peers;
+    const struct tls_files *tls;
     struct status_board *board;
     char **addresses;
     unsigned round;
@@ -84,11 +84,12 @@ static void report_waiting(struct readmission *readmission, const char *why)
 static bool has_certificate(struct readmission *readmission)
 {
     g_autoptr(GError) error = NULL;
-    if (readmission->peers->certificate_file == NULL) return true;
-    struct peer_options peers = *readmission->peers;
-    peers.id = readmission->kept->asked_id;
-    struct peer_credentials *credentials = peer_credentials_read_if_changed(&peers, NULL, &error);
-    peer_credentials_unref(credentials);
+    if (readmission->tls->certificate == NULL) return true;
+    char id[DECIMAL_SIZE];
+    decimal_put(id, readmission->kept->asked_id);
+    struct tls_files files = *readmission->tls;
+    files.name = id;
+    g_autoptr(tls_credentials) credentials = tls_credentials_read(&files, NULL, &error);
     if (credentials != NULL) return true;
     g_autofree char *why =
         g_strdup_printf("it would be server %" G_GUINT64_FORMAT ", which needs a certificate for "
@@ -188,7 +189,7 @@ static void on_tick(void *data)
 }
 
 enum readmission_outcome readmission_wait(const struct server_identity *identity,
-                                          const struct peer_options *peers, const char *damage,
+                                          const struct tls_files *tls, const char *damage,
                                           struct status_board *board, GError **error)
 {
     server_status_fail(board, damage);
@@ -207,7 +208,7 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
     struct readmission readmission = {.data_dir = identity->data_dir,
                                       .damage = damage,
                                       .self = identity->self,
-                                      .peers = peers,
+                                      .tls = tls,
                                       .board = board,
                                       .addresses = addresses,
                                       .kept = kept};

@@ -8,9 +8,9 @@
 #ifndef BROOD_SERVER_READMISSION_H
 #define BROOD_SERVER_READMISSION_H
 
-#include "controlplane/peers/peer_options.h"
 #include "controlplane/server_status.h"
 #include "server/identity_file.h"
+#include "tls/credentials.h"
 
 enum readmission_outcome {
     READMISSION_DONE,    /* start again: identity_file_id has the new id */
@@ -19,9 +19,9 @@ enum readmission_outcome {
     READMISSION_FAILED,  /* with an error */
 };
 /* Blocks without a time limit, and reports what it waits for in the log and on `board`. `damage` is
- * a sentence. `peers`: with TLS, the new id needs a certificate. */
+ * a sentence. If `tls` has a certificate, it waits until that is one for the new id. */
 enum readmission_outcome readmission_wait(const struct server_identity *identity,
-                                          const struct peer_options *peers, const char *damage,
+                                          const struct tls_files *tls, const char *damage,
                                           struct status_board *board, GError **error);
 
 /* It waits for a new id, which its certificate may already name. */

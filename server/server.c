@@ -5,7 +5,6 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/disk_watch.h"
-#include "controlplane/peers/peer_stream.h"
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -81,8 +80,8 @@ static void on_hangup(uv_signal_t *handle, int signal_number)
 {
     const struct server *server = handle->data;
     (void)signal_number;
-    g_message("SIGHUP: reads again the files by which servers know each other");
-    if (server->node != NULL) peer_stream_read_files(raft_node_peers(server->node));
+    g_message("SIGHUP: reloading the credentials");
+    tls_watch_reload(server->options->peers.credentials);
 }
 
 /* The signals are blocked before any other thread exists. They stay pending until a loop runs that

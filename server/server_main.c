@@ -1,13 +1,13 @@
 #include "server/server_main.h"
 
 #include "base/address.h"
+#include "base/decimal.h"
 #include "base/descriptor_table.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/log.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
-#include "controlplane/peers/peer_credentials.h"
 #include "http/http_server.h"
 #include "libbrood/brood.h"
 #include "server/first_start.h"
@@ -26,7 +26,7 @@ struct run {
     struct server_options options;
     struct server *server;
     struct server_identity *identity;
-    struct tls_watch *https; /* NULL: the API is plain */
+    struct tls_watch *https; /* options.peers.credentials; NULL: the API is plain */
     struct server_tokens tokens;
     struct http_server *http;
     struct removal_watch *removal_watch;
@@ -40,28 +40,21 @@ static struct server_options options_of(const struct config *config)
                   " since it lost its files",
                   config->id, id);
     }
-    return (struct server_options){
-        .id = id,
-        .data_dir = config->data_dir,
-        .raft = config->raft,
-        .peers = {.id = readmission_is_pending(config->data_dir) ? 0 : id,
-                  .secret_file = config->peer_secret_file,
-                  .certificate_file = config->tls_cert,
-                  .key_file = config->tls_key,
-                  .authority_file = config->tls_ca,
-                  .https = config_is_closed(config) ? config->advertise_http : NULL},
-        .election_timeout_ms = (unsigned)config->election_ms,
-        .heartbeat_ms = (unsigned)config->heartbeat_ms,
-        .snapshot_threshold = (unsigned)config->snapshot_threshold,
-        .snapshot_trailing = (unsigned)config->snapshot_trailing,
-        .disk_reserve = config->disk_reserve,
-        .lease_ms = config->lease_ms,
-        .copies = {.folder = config->snapshot_dir,
-                   .every_ms = (uint64_t)config->snapshot_every_ms,
-                   .keep = (unsigned)config->keep,
-                   .disk_reserve = config->disk_reserve,
-                   .version = PACKAGE_VERSION},
-        .pid_file = config->pid_file};
+    return (struct server_options){.id = id,
+                                   .data_dir = config->data_dir,
+                                   .raft = config->raft,
+                                   .election_timeout_ms = (unsigned)config->election_ms,
+                                   .heartbeat_ms = (unsigned)config->heartbeat_ms,
+                                   .snapshot_threshold = (unsigned)config->snapshot_threshold,
+                                   .snapshot_trailing = (unsigned)config->snapshot_trailing,
+                                   .disk_reserve = config->disk_reserve,
+                                   .lease_ms = config->lease_ms,
+                                   .copies = {.folder = config->snapshot_dir,
+                                              .every_ms = (uint64_t)config->snapshot_every_ms,
+                                              .keep = (unsigned)config->keep,
+                                              .disk_reserve = config->disk_reserve,
+                                              .version = PACKAGE_VERSION},
+                                   .pid_file = config->pid_file};
 }
 
 bool server_certificate_is_for_raft_only(const struct config *config)
@@ -77,16 +70,37 @@ bool server_certificate_is_for_raft_only(const struct config *config)
     return read != NULL && read->identity.role == TLS_SERVER && g_strv_length(read->names) == 1;
 }
 
+/* With the requirements that the certificate of every server must meet. */
+static struct tls_files tls_files_of(const struct config *config)
+{
+    return (struct tls_files){.authority = config->tls_ca,
+                              .certificate = config->tls_cert,
+                              .key = config->tls_key,
+                              .role = TLS_SERVER,
+                              .address = config_is_closed(config) ? config->advertise_http : NULL};
+}
+
+static bool open_credentials(struct run *run, GError **error)
+{
+    const struct config *config = run->config;
+    if (config->tls_cert == NULL && config->peer_secret_file == NULL) return true;
+    char id[DECIMAL_SIZE];
+    decimal_put(id, run->options.id);
+    struct tls_files files = tls_files_of(config);
+    files.name = id;
+    /* The certificate may already be the one for its next id. */
+    if (readmission_is_pending(config->data_dir)) files.role = TLS_NOBODY;
+    run->options.peers.credentials =
+        tls_watch_open_with_secret(&files, config->peer_secret_file, error);
+    return run->options.peers.credentials != NULL;
+}
+
 static bool open_server(struct run *run, GError **error)
 {
     /* Before it talks to anybody: bad credentials would show only in the others' logs. */
-    struct peer_credentials *credentials =
-        peer_credentials_read_if_changed(&run->options.peers, NULL, error);
-    if (credentials == NULL) return false;
-    peer_credentials_unref(credentials);
+    if (!open_credentials(run, error)) return false;
     if (config_is_closed(run->config)) {
-        run->https = peer_credentials_watch_for_http(&run->options.peers, error);
-        if (run->https == NULL) return false;
+        run->https = run->options.peers.credentials;
     } else if (run->config->tls_for_raft_only) {
         g_warning("the certificate names no host, so it protects Raft alone: the API is open to "
                   "every user of this machine");
@@ -178,7 +192,8 @@ static int await_readmission(struct run *run, GError **error)
 {
     g_autoptr(GError) damage = g_steal_pointer(error);
     struct status_board *board = server_controlplane(run->server)->status;
-    switch (readmission_wait(run->identity, &run->options.peers, damage->message, board, error)) {
+    const struct tls_files files = tls_files_of(run->config);
+    switch (readmission_wait(run->identity, &files, damage->message, board, error)) {
     case READMISSION_DONE: return START_AGAIN;
     case READMISSION_STOPPED: return EXIT_SUCCESS;
     case READMISSION_REMOVED: return SERVER_EXIT_REMOVED;
@@ -231,7 +246,7 @@ int server_main(const struct config *config, GError **error)
         server_close(run.server);
         http_server_free(run.http);
         server_identity_close(run.identity);
-        tls_watch_close(run.https);
+        tls_watch_close(run.options.peers.credentials);
         g_free(run.tokens.local);
     } while (exit_code == START_AGAIN);
     return exit_code;

@@ -25,8 +25,8 @@ struct raft_node_options {
     const char *data_dir; /* see raft_directory.h for what is in it */
     bool locked; /* the caller holds raft_directory_lock; otherwise raft_node_open takes it */
     uint64_t id;
-    const char *address;       /* host:port that the other servers dial */
-    struct peer_options peers; /* read at once */
+    const char *address; /* host:port that the other servers dial */
+    struct peer_options peers;
     unsigned election_timeout_ms, heartbeat_ms;
     unsigned snapshot_threshold, snapshot_trailing; /* entries */
     /* A snapshot is also taken after so many bytes of entries, and no more than that is kept behind

@@ -15,7 +15,7 @@ void peer_connection_released(struct peer_connection *connection)
     g_assert(connection->handles > 0);
     if (--connection->handles > 0) return;
     peer_tls_free(connection->tls);
-    peer_credentials_unref(connection->credentials);
+    g_clear_pointer(&connection->secrets, g_ptr_array_unref);
     if (connection->writing.sealed != NULL) g_byte_array_unref(connection->writing.sealed);
     peer_stream_forget(connection);
 }
@@ -87,7 +87,7 @@ void peer_connection_let_go(struct peer_connection *connection)
 static void on_deadline(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
-    if (connection->look != 0) {
+    if (connection->ticket != 0) {
         peer_handshake_resume(connection);
         return;
     }

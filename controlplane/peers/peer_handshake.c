@@ -32,7 +32,7 @@ static bool is_proved(struct peer_connection *connection, enum peer_role role,
 static bool connector_is_proved(struct peer_connection *connection,
                                 const uint8_t proof[PEER_PROOF_SIZE])
 {
-    const GPtrArray *secrets = connection->credentials->secrets;
+    const GPtrArray *secrets = connection->secrets;
     for (guint i = 0; secrets != NULL && i < secrets->len; i++) {
         connection->secret = secrets->pdata[i];
         if (is_proved(connection, PEER_CONNECTOR, proof)) return true;
@@ -214,13 +214,13 @@ static void on_secured(struct peer_connection *connection)
 
 void peer_handshake_resume(struct peer_connection *connection)
 {
-    struct peer_credentials *credentials = credential_watch_current(connection->stream->watch);
-    connection->look = 0;
-    connection->credentials = peer_credentials_ref(credentials);
-    if (credentials->secrets != NULL) connection->secret = credentials->secrets->pdata[0];
+    g_autoptr(tls_credentials) certificate = tls_watch_current(connection->stream->credentials);
+    connection->ticket = 0;
+    connection->secrets = tls_watch_secrets(connection->stream->credentials);
+    if (connection->secrets != NULL) connection->secret = connection->secrets->pdata[0];
     peer_connection_expect(connection, PEER_HANDSHAKE_MS);
-    if (credentials->tls != NULL) {
-        connection->tls = peer_tls_new(credentials, connection->role);
+    if (certificate != NULL) {
+        connection->tls = peer_tls_new(certificate, connection->role);
         peer_connection_secure(connection, on_secured);
     } else {
         on_secured(connection);
@@ -230,9 +230,7 @@ void peer_handshake_resume(struct peer_connection *connection)
 /* What has been replaced on the disk is in use from this connection on. */
 void peer_handshake_begin(struct peer_connection *connection)
 {
-    const struct peer_stream *stream = connection->stream;
-    connection->look = credential_watch_look(stream->watch);
-    if (credential_watch_has_looked(stream->watch, connection->look))
-        peer_handshake_resume(connection);
-    else peer_connection_expect(connection, CREDENTIAL_WAIT_MS);
+    connection->ticket = tls_watch_reload(connection->stream->credentials);
+    if (connection->ticket == 0) peer_handshake_resume(connection);
+    else peer_connection_expect(connection, PEER_RELOAD_WAIT_MS);
 }

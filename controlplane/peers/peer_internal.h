@@ -7,7 +7,6 @@
 #define BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 
 #include "controlplane/guard_switch.h"
-#include "controlplane/peers/credential_watch.h"
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_proof.h"
@@ -20,7 +19,8 @@ struct peer_stream {
     struct peer_hooks hooks;
     struct peer_self self;
     char *address;
-    struct credential_watch *watch; /* of the secrets and the certificate */
+    struct tls_watch *credentials; /* NULL: none */
+    uv_async_t reloaded;           /* open while `watching` */
     uv_tcp_t listener;
     int hangups; /* an epoll set of the outgoing connections; -1: none */
     uv_poll_t hangups_poll;
@@ -71,10 +71,10 @@ struct peer_connection {
         GByteArray *sealed; /* what TLS has made of it */
         peer_done done;
     } writing;
-    uint64_t look;                        /* the awaited credential_watch_look; 0: none */
-    struct peer_credentials *credentials; /* as they were then */
-    GBytes *secret;                       /* of these, the one that is proved */
-    struct peer_tls *tls;                 /* NULL: plain */
+    uint64_t ticket;      /* of the awaited tls_watch_reload; 0: none */
+    GPtrArray *secrets;   /* as they were then; NULL: none */
+    GBytes *secret;       /* of these, the one that is proved */
+    struct peer_tls *tls; /* NULL: plain */
     peer_done secured;
 
     /* The introduction, as sent and received. */

@@ -241,7 +241,26 @@ static bool is_loopback(const struct sockaddr *address)
 /* Do its peers have to prove who they are? */
 static bool is_guarded(const struct peer_stream *stream)
 {
-    return stream->self.proves || credential_watch_current(stream->watch)->tls != NULL;
+    return stream->credentials != NULL;
+}
+
+/* In the thread that reads the credentials. */
+static void notify_reloaded(void *async)
+{
+    uv_async_send(async);
+}
+
+/* Resumes the handshakes that have waited for the credentials. */
+static void on_reloaded(uv_async_t *async)
+{
+    const struct peer_stream *stream = async->data;
+    for (guint i = 0; i < stream->connections->len; i++) {
+        struct peer_connection *connection = stream->connections->pdata[i];
+        if (connection->ticket != 0 && !connection->closing &&
+            tls_watch_has_reloaded(stream->credentials, connection->ticket)) {
+            peer_handshake_resume(connection);
+        }
+    }
 }
 
 static bool listen_at(struct peer_stream *stream, const struct sockaddr *address)
@@ -285,7 +304,9 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     uv_tcp_init(stream->loop, &stream->listener);
     stream->listener.data = stream;
     stream->listening = stream->watching = true;
-    credential_watch_open(stream->watch, stream->loop);
+    uv_async_init(stream->loop, &stream->reloaded, on_reloaded);
+    stream->reloaded.data = stream;
+    tls_watch_set_listener(stream->credentials, notify_reloaded, &stream->reloaded);
     open_hangups(stream);
     bool listens = listen_at(stream, lookup.addrinfo->ai_addr);
     uv_freeaddrinfo(lookup.addrinfo);
@@ -398,9 +419,9 @@ static void on_listener_closed(uv_handle_t *handle)
     maybe_closed(stream);
 }
 
-static void on_watch_closed(void *data)
+static void on_reloaded_closed(uv_handle_t *handle)
 {
-    struct peer_stream *stream = data;
+    struct peer_stream *stream = handle->data;
     stream->watching = false;
     maybe_closed(stream);
 }
@@ -412,7 +433,8 @@ static void transport_close(struct raft_uv_transport *transport, raft_uv_transpo
     stream->closed = closed;
     if (stream->listening) uv_close((uv_handle_t *)&stream->listener, on_listener_closed);
     if (stream->hangups >= 0) uv_close((uv_handle_t *)&stream->hangups_poll, on_hangups_closed);
-    if (stream->watching) credential_watch_close(stream->watch, on_watch_closed);
+    tls_watch_set_listener(stream->credentials, NULL, NULL);
+    if (stream->watching) uv_close((uv_handle_t *)&stream->reloaded, on_reloaded_closed);
     for (guint i = 0; i < stream->connections->len; i++) {
         struct peer_connection *connection = stream->connections->pdata[i];
         peer_connection_close(connection);
@@ -427,24 +449,8 @@ static const char *no_address(void *data, uint64_t id)
     return NULL;
 }
 
-/* The credentials have been read: resumes the handshakes that waited for them. */
-static void on_looked(void *data)
+static bool check_guarded(const struct peer_stream *stream, GError **error)
 {
-    const struct peer_stream *stream = data;
-    for (guint i = 0; i < stream->connections->len; i++) {
-        struct peer_connection *connection = stream->connections->pdata[i];
-        if (connection->look != 0 && !connection->closing &&
-            credential_watch_has_looked(stream->watch, connection->look)) {
-            peer_handshake_resume(connection);
-        }
-    }
-}
-
-static bool load(struct peer_stream *stream, const struct peer_options *options, GError **error)
-{
-    stream->watch = credential_watch_new(options, on_looked, stream, error);
-    if (stream->watch == NULL) return false;
-    stream->self.proves = options->secret_file != NULL;
     if (is_guarded(stream)) return true;
     if (!address_is_loopback(stream->address))
         return error_set(
@@ -469,6 +475,9 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
     stream->addresses = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     if (hooks != NULL) stream->hooks = *hooks;
     if (stream->hooks.address_of == NULL) stream->hooks.address_of = no_address;
+    g_autoptr(GPtrArray) secrets = tls_watch_secrets(options->credentials);
+    stream->credentials = options->credentials;
+    stream->self.proves = secrets != NULL;
     peer_cluster_digest(options->cluster, stream->self.cluster);
     stream->transport.impl = stream;
     stream->transport.init = transport_init;
@@ -477,7 +486,7 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
     stream->transport.close = transport_close;
     if (strlen(address) >= PEER_ADDRESS_SIZE)
         error_set(error, ERROR_FAILED, "the address %s is too long", address);
-    else if (load(stream, options, error)) return stream;
+    else if (check_guarded(stream, error)) return stream;
     peer_stream_free(stream);
     return NULL;
 }
@@ -487,18 +496,9 @@ struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream)
     return &stream->transport;
 }
 
-void peer_stream_read_files(struct peer_stream *stream)
+struct tls_watch *peer_stream_credentials(const struct peer_stream *stream)
 {
-    if (stream != NULL && stream->watching && !stream->closing)
-        credential_watch_look(stream->watch);
-}
-
-int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault)
-{
-    *fault = stream == NULL ? NULL : credential_watch_fault(stream->watch);
-    const struct tls_credentials *tls =
-        stream == NULL ? NULL : credential_watch_current(stream->watch)->tls;
-    return tls == NULL ? 0 : tls->identity.expires_s;
+    return stream != NULL ? stream->credentials : NULL;
 }
 
 const char *peer_stream_fault(const struct peer_stream *stream)
@@ -514,7 +514,6 @@ void peer_stream_free(struct peer_stream *stream)
     peer_stream_end_probe(stream);
     g_hash_table_unref(stream->addresses);
     g_hash_table_unref(stream->refusals);
-    credential_watch_free(stream->watch);
     g_free(stream->address);
     g_free(stream);
 }

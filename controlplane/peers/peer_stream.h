@@ -20,8 +20,9 @@
 /* The kernel retransmits a SYN after 1, 3 and 7 s. Dialling again is faster after a partition. */
 #define PEER_DIAL_MS 500
 #define PEER_HANDSHAKE_MS 3000
-#define PEER_UNHEARD_MS 1000 /* without an acknowledgement the kernel gives a connection up */
-#define PEER_STUCK_MS 3000   /* a peer that takes nothing for so long is given up */
+#define PEER_RELOAD_WAIT_MS 50 /* for the credentials to be reread before a handshake */
+#define PEER_UNHEARD_MS 1000   /* without an acknowledgement the kernel gives a connection up */
+#define PEER_STUCK_MS 3000     /* a peer that takes nothing for so long is given up */
 
 struct peer_hooks {
     void *data;
@@ -33,19 +34,15 @@ struct peer_hooks {
 };
 
 struct peer_stream;
-/* Reads the secret, the certificate and so on; `address` is the one to listen on and to tell the
+/* `address` is the one to listen on and to tell the
  * others (host:port). Warns in the log when peers are not authenticated. */
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
                                      const struct peer_hooks *hooks, GError **error);
 /* For raft_uv_init; stays the stream's. */
 struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream);
-/* Reads the files by which servers know each other again; it does so by itself every two seconds,
- * and before each connection. Accepts NULL, also by the next two: a server that is alone. */
-void peer_stream_read_files(struct peer_stream *stream);
-/* The last second, since 1970, of this server's certificate; 0: it uses no TLS. `*fault`: why what
- * the files hold now is not in use, borrowed; NULL: it is. */
-int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault);
+/* Those of its options. Accepts NULL: a server that is alone. */
+struct tls_watch *peer_stream_credentials(const struct peer_stream *stream);
 /* Why this server and server `id`, which it has called, refuse each other; NULL: they do not.
  * Borrowed. */
 const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id);

@@ -1,11 +1,13 @@
 #include "controlplane/peers/peer_tls.h"
+#include "base/decimal.h"
+#include "tls/verify.h"
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
 #include <string.h>
 
 struct peer_tls {
-    struct peer_credentials *credentials; /* GnuTLS's session borrows from it */
+    struct tls_credentials *credentials; /* GnuTLS's session borrows from it */
     gnutls_session_t session;
     enum peer_role role;
     uint8_t received[PEER_TLS_CHUNK];
@@ -69,18 +71,34 @@ GByteArray *peer_tls_take(struct peer_tls *tls)
 
 /* ---- a session */
 
-struct peer_tls *peer_tls_new(struct peer_credentials *credentials, enum peer_role role)
+static bool certificate_is_of(gnutls_x509_crt_t certificate, uint64_t id)
+{
+    char name[DECIMAL_SIZE];
+    decimal_put(name, id);
+    return tls_certificate_is_for(certificate, TLS_SERVER, name);
+}
+
+/* `faults` is the result of a verification. */
+static enum peer_refusal certificate_refusal(unsigned faults)
+{
+    if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0)
+        return PEER_REFUSED_EXPIRED;
+    if ((faults & GNUTLS_CERT_PURPOSE_MISMATCH) != 0) return PEER_REFUSED_PURPOSE;
+    if ((faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0) return PEER_REFUSED_AUTHORITY;
+    return faults != 0 ? PEER_REFUSED_TLS : PEER_ACCEPTED;
+}
+
+struct peer_tls *peer_tls_new(struct tls_credentials *credentials, enum peer_role role)
 {
     struct peer_tls *tls = g_new0(struct peer_tls, 1);
     unsigned flags = GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS |
                      (role == PEER_ACCEPTOR ? GNUTLS_SERVER : GNUTLS_CLIENT);
-    tls->credentials = peer_credentials_ref(credentials);
+    tls->credentials = tls_credentials_ref(credentials);
     tls->role = role;
     tls->out = g_byte_array_new();
     if (gnutls_init(&tls->session, flags) != 0 ||
-        gnutls_priority_set(tls->session, credentials->tls->priority) != 0 ||
-        gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->tls->loaded) !=
-            0) {
+        gnutls_priority_set(tls->session, credentials->priority) != 0 ||
+        gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->loaded) != 0) {
         g_error("no memory for a TLS session");
     }
     if (role == PEER_ACCEPTOR) {
@@ -101,7 +119,7 @@ void peer_tls_free(struct peer_tls *tls)
 {
     if (tls == NULL) return;
     gnutls_deinit(tls->session);
-    peer_credentials_unref(tls->credentials);
+    tls_credentials_unref(tls->credentials);
     g_byte_array_unref(tls->out);
     g_free(tls);
 }
@@ -153,7 +171,7 @@ static enum peer_tls_status verify(struct peer_tls *tls)
     int code = gnutls_certificate_verify_peers(tls->session, &wanted, 1, &faults);
     if (code < 0) return failed(tls, code);
     if (faults == 0) return PEER_TLS_DONE;
-    peer_tls_refuse(tls, peer_certificate_refusal(faults));
+    peer_tls_refuse(tls, certificate_refusal(faults));
     if (tls->end.refusal == PEER_REFUSED_TLS &&
         gnutls_certificate_verification_status_print(faults, GNUTLS_CRT_X509, &text, 0) == 0) {
         g_strlcpy(tls->end.detail, (const char *)text.data, sizeof tls->end.detail);
@@ -212,7 +230,7 @@ bool peer_tls_is_of(const struct peer_tls *tls, uint64_t id)
     const gnutls_datum_t *chain = gnutls_certificate_get_peers(tls->session, &count);
     if (chain == NULL || count == 0 || gnutls_x509_crt_init(&certificate) != 0) return false;
     bool is = gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) == 0 &&
-              peer_certificate_is_of(certificate, id);
+              certificate_is_of(certificate, id);
     gnutls_x509_crt_deinit(certificate);
     return is;
 }

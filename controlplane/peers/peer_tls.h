@@ -3,8 +3,9 @@
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_TLS_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_TLS_H
 
-#include "controlplane/peers/peer_credentials.h"
+#include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_proof.h"
+#include "tls/credentials.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -14,7 +15,7 @@
 
 struct peer_tls;
 /* Keeps a reference to `credentials`, which have a certificate. */
-struct peer_tls *peer_tls_new(struct peer_credentials *credentials, enum peer_role role);
+struct peer_tls *peer_tls_new(struct tls_credentials *credentials, enum peer_role role);
 void peer_tls_free(struct peer_tls *tls); /* Accepts NULL */
 
 /* Where received bytes go, up to PEER_TLS_CHUNK: only when all of the ones before have been used,

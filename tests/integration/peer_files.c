@@ -85,7 +85,7 @@ void peer_authority_free(struct peer_authority *authority)
     g_free(authority);
 }
 
-void peer_files_certify(struct peer_options *options, const char *directory,
+void peer_files_certify(struct peer_files *options, const char *directory,
                         const struct peer_authority *authority, const char *dns,
                         const char *common_name)
 {
@@ -114,11 +114,22 @@ char *peer_files_secret(const char *directory, const char *name, const char *tex
     return path;
 }
 
-void peer_files_clear(struct peer_options *options)
+bool peer_files_open(const struct peer_files *files, struct peer_options *options, GError **error)
+{
+    const struct tls_files tls = {.authority = files->authority_file,
+                                  .certificate = files->certificate_file,
+                                  .key = files->key_file};
+    *options = (struct peer_options){.cluster = files->cluster};
+    if (files->secret_file == NULL && files->certificate_file == NULL) return true;
+    options->credentials = tls_watch_open_with_secret(&tls, files->secret_file, error);
+    return options->credentials != NULL;
+}
+
+void peer_files_clear(struct peer_files *options)
 {
     g_free((char *)options->secret_file);
     g_free((char *)options->certificate_file);
     g_free((char *)options->key_file);
     g_free((char *)options->authority_file);
-    *options = (struct peer_options){0};
+    *options = (struct peer_files){0};
 }

@@ -5,6 +5,14 @@
 #include "controlplane/peers/peer_options.h"
 #include <glib.h>
 
+/* A server's settings. Any may be NULL. */
+struct peer_files {
+    const char *secret_file, *certificate_file, *key_file, *authority_file;
+    const char *cluster;
+};
+/* Watches the files, as a server does. The caller closes `options->credentials`. */
+bool peer_files_open(const struct peer_files *files, struct peer_options *options, GError **error);
+
 /* An authority whose key is in memory alone; its certificate in DIRECTORY/NAME.pem. */
 struct peer_authority;
 struct peer_authority *peer_authority_new(const char *directory, const char *name);
@@ -13,11 +21,11 @@ void peer_authority_free(struct peer_authority *authority);
 
 /* Fills certificate_file, key_file and authority_file with new strings: a certificate for `dns`
  * (NULL: none, the name is in `common_name`). */
-void peer_files_certify(struct peer_options *options, const char *directory,
+void peer_files_certify(struct peer_files *options, const char *directory,
                         const struct peer_authority *authority, const char *dns,
                         const char *common_name);
 /* Writes the secret `text` to DIRECTORY/NAME, for its owner alone; new string. */
 char *peer_files_secret(const char *directory, const char *name, const char *text);
-void peer_files_clear(struct peer_options *options);
+void peer_files_clear(struct peer_files *options);
 
 #endif

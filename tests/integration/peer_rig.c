@@ -13,6 +13,15 @@ GString *said; /* what was logged */
 
 struct end one, two;
 
+static GThread *test_thread;
+static GAsyncQueue *logged; /* lines of any thread that are not in `said` yet */
+
+static void collect_log(void)
+{
+    for (char *line; (line = g_async_queue_try_pop(logged)) != NULL; g_free(line))
+        g_string_append_printf(said, "%s\n", line);
+}
+
 static const char *address_of(void *data, uint64_t id)
 {
     const struct end *end = data;
@@ -43,7 +52,8 @@ void open_end(struct end *end, raft_id id, const char *host)
     struct peer_hooks hooks = {.data = end, .address_of = address_of};
     g_autoptr(GError) error = NULL;
     g_snprintf(end->address, sizeof end->address, "%s:%u", host, port_take());
-    end->stream = peer_stream_open(&loop, end->address, &end->options, &hooks, &error);
+    ck_assert_msg(peer_files_open(&end->options, &end->opened, &error), "%s", error->message);
+    end->stream = peer_stream_open(&loop, end->address, &end->opened, &hooks, &error);
     ck_assert_msg(end->stream != NULL, "%s", error != NULL ? error->message : "");
     end->transport = peer_stream_transport(end->stream);
     end->transport->init(end->transport, id, end->address);
@@ -94,6 +104,7 @@ void turn_until(bool (*reached)(void))
         uv_run(&loop, UV_RUN_ONCE);
     uv_close((uv_handle_t *)&limit, NULL);
     uv_run(&loop, UV_RUN_NOWAIT);
+    collect_log();
 }
 
 void drop(uv_stream_t **stream)
@@ -123,13 +134,16 @@ void close_end(struct end *end)
 static void keep_log(const char *domain, GLogLevelFlags level, const char *message, gpointer data)
 {
     (void)domain, (void)level, (void)data;
-    g_string_append_printf(said, "%s\n", message);
+    g_async_queue_push(logged, g_strdup(message));
+    if (g_thread_self() == test_thread) collect_log();
 }
 
 void peer_set_up(void)
 {
     signal(SIGPIPE, SIG_IGN);
     said = g_string_new(NULL);
+    test_thread = g_thread_self();
+    logged = g_async_queue_new_full(g_free);
     g_log_set_default_handler(keep_log, NULL);
     directory = g_dir_make_tmp("brood-peer-XXXXXX", NULL);
     memset(&one, 0, sizeof one);
@@ -147,6 +161,9 @@ void peer_tear_down(void)
     turn_until(both_closed);
     peer_stream_free(one.stream);
     peer_stream_free(two.stream);
+    tls_watch_close(one.opened.credentials);
+    tls_watch_close(two.opened.credentials);
+    g_async_queue_unref(logged);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     peer_files_clear(&one.options);

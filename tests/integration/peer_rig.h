@@ -17,7 +17,8 @@ extern GString *said; /* what was logged */
 
 /* One server. */
 struct end {
-    struct peer_options options;
+    struct peer_files options;
+    struct peer_options opened; /* from those */
     struct peer_stream *stream;
     struct raft_uv_transport *transport;
     char address[64];

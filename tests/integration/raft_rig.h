@@ -8,6 +8,7 @@
 #define BROOD_TESTS_INTEGRATION_RAFT_RIG_H
 
 #include "controlplane/consensus/raft_node.h"
+#include "tests/integration/peer_files.h"
 
 #include <check.h>
 #include <stdbool.h>
@@ -33,7 +34,7 @@ struct cluster {
     char *directories[MEMBERS];
     char addresses[MEMBERS][64];
     struct raft_node_member members[MEMBERS];
-    struct peer_options peers[MEMBERS];
+    struct peer_files peers[MEMBERS];
     unsigned snapshot_threshold; /* of entries; these two may be set before they are started */
     unsigned election_timeout_ms;
     pid_t pids[MEMBERS]; /* 0: it was killed */

@@ -22,7 +22,7 @@ static void cluster_introduce(struct cluster *cluster, enum rig_mode mode)
     struct peer_authority *authority =
         mode == RIG_TLS ? peer_authority_new(cluster->directory, "authority") : NULL;
     for (size_t i = 0; i < MEMBERS; i++) {
-        struct peer_options *peers = &cluster->peers[i];
+        struct peer_files *peers = &cluster->peers[i];
         g_autofree char *name = g_strdup_printf("server-%zu.brood", i + 1);
         if (mode == RIG_TLS) peer_files_certify(peers, cluster->directory, authority, name, name);
         else if (mode == RIG_SECRET)

@@ -173,14 +173,14 @@ void member_run(const struct cluster *cluster, size_t i)
                                         .data_dir = directory,
                                         .id = id,
                                         .address = cluster->addresses[i],
-                                        .peers = cluster->peers[i],
                                         .election_timeout_ms = cluster->election_timeout_ms,
                                         .heartbeat_ms = 30,
                                         .snapshot_threshold = cluster->snapshot_threshold,
                                         .snapshot_trailing = 64,
                                         .bootstrap = cluster->members,
                                         .bootstrap_count = MEMBERS};
-    member.node = raft_node_open(&options, &hooks, &error);
+    if (peer_files_open(&cluster->peers[i], &options.peers, &error))
+        member.node = raft_node_open(&options, &hooks, &error);
     if (member.node == NULL) {
         member_say(&member, "failed %" PRIu64 " %s\n", id, error->message);
         _exit(2);
@@ -203,6 +203,7 @@ void member_run(const struct cluster *cluster, size_t i)
     if (!member.ended) _exit(4);
     member_dump(&member);
     raft_node_free(member.node);
+    tls_watch_close(options.peers.credentials);
     if (uv_loop_close(&member.loop) != 0) _exit(5);
     exit(0);
 }

@@ -60,7 +60,8 @@ START_TEST(without_any_secret_servers_meet_on_loopback_alone)
     g_autoptr(GError) error = NULL;
     peer_files_clear(&one.options);
     peer_files_clear(&two.options);
-    ck_assert_ptr_null(peer_stream_open(&loop, "10.0.0.1:1", &one.options, NULL, &error));
+    ck_assert_ptr_null(
+        peer_stream_open(&loop, "10.0.0.1:1", &(struct peer_options){0}, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "--peer-secret-file"));
     open_both();
     ck_assert_ptr_nonnull(strstr(said->str, "every user of this machine"));

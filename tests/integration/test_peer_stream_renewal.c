@@ -28,7 +28,7 @@ static void meet_until_said(const char *text)
 }
 
 /* Puts the files of `fresh` where `options` says that they are. */
-static void replace_files(const struct peer_options *options, struct peer_options *fresh)
+static void replace_files(const struct peer_files *options, struct peer_files *fresh)
 {
     ck_assert_int_eq(g_rename(fresh->certificate_file, options->certificate_file), 0);
     ck_assert_int_eq(g_rename(fresh->key_file, options->key_file), 0);
@@ -38,7 +38,7 @@ static void replace_files(const struct peer_options *options, struct peer_option
 START_TEST(a_new_authority_and_its_certificates_count_from_the_next_connection)
 {
     struct peer_authority *other = peer_authority_new(directory, "other");
-    struct peer_options fresh = {0};
+    struct peer_files fresh = {0};
     certify(&one, "server-1.brood", "one");
     certify(&two, "server-2.brood", "two");
     open_both();
@@ -49,10 +49,10 @@ START_TEST(a_new_authority_and_its_certificates_count_from_the_next_connection)
     peer_files_certify(&fresh, directory, other, "server-2.brood", "two");
     replace_files(&two.options, &fresh);
     /* Half of it is there: what was good before is in force. */
-    meet_until_said("the former ones stay in force");
+    meet_until_said("the previous credentials stay in use");
     ck_assert_int_eq(g_rename(peer_authority_path(other), one.options.authority_file), 0);
     g_string_truncate(said, 0);
-    meet_until_said("have changed, and are in force");
+    meet_until_said("new credentials are in use");
     peer_authority_free(other);
 }
 END_TEST
@@ -76,7 +76,7 @@ START_TEST(files_that_are_cut_or_gone_leave_the_last_good_ones_in_force)
         meet_again();
         ck_assert(g_file_set_contents(files[i], text, (gssize)size, NULL));
         g_string_truncate(said, 0);
-        meet_until_said("are again those in force");
+        meet_until_said("are valid again");
     }
 }
 END_TEST

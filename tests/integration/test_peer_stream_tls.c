@@ -97,14 +97,14 @@ START_TEST(files_that_do_not_fit_are_an_error_that_names_them)
     g_autoptr(GError) error = NULL;
     certify(&one, "server-1.brood", "one");
     certify(&two, "server-2.brood", "two");
-    struct peer_options mixed = one.options;
+    struct peer_files mixed = one.options;
     mixed.key_file = two.options.key_file;
-    ck_assert_ptr_null(peer_stream_open(&loop, "127.0.0.1:1", &mixed, NULL, &error));
+    ck_assert(!peer_files_open(&mixed, &one.opened, &error));
     ck_assert_ptr_nonnull(strstr(error->message, mixed.key_file));
     g_clear_error(&error);
     mixed = one.options;
     mixed.authority_file = one.options.key_file;
-    ck_assert_ptr_null(peer_stream_open(&loop, "127.0.0.1:1", &mixed, NULL, &error));
+    ck_assert(!peer_files_open(&mixed, &one.opened, &error));
     ck_assert_ptr_nonnull(strstr(error->message, mixed.authority_file));
 }
 END_TEST

@@ -122,11 +122,10 @@ const char *peer_stream_fault(const struct peer_stream *stream)
     return "";
 }
 
-int64_t peer_stream_good_until(const struct peer_stream *stream, const char **fault)
+struct tls_watch *peer_stream_credentials(const struct peer_stream *stream)
 {
     (void)stream;
-    *fault = NULL;
-    return 0;
+    return NULL;
 }
 
 const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id)

@@ -1,7 +1,7 @@
 /* test_peer_credentials.c — the files by which servers know each other, and what is told of them.
  */
 #include "controlplane/controlplane.h"
-#include "controlplane/peers/peer_credentials.h"
+#include "tls/peer_secret.h"
 
 #include <check.h>
 #include <glib/gstdio.h>
@@ -15,13 +15,12 @@ static void expect_secret(const char *path, const char *text, mode_t mode, const
     g_autoptr(GError) error = NULL;
     ck_assert(g_file_set_contents(path, text, -1, NULL));
     ck_assert_int_eq(g_chmod(path, mode), 0);
-    const struct peer_options options = {.secret_file = path};
-    struct peer_credentials *credentials = peer_credentials_read_if_changed(&options, NULL, &error);
+    GPtrArray *credentials = peer_secrets_read(path, NULL, &error);
     if (fault == NULL) {
         ck_assert_ptr_nonnull(credentials);
-        ck_assert_uint_eq(credentials->secrets->len, 1);
-        ck_assert_uint_eq(g_bytes_get_size(credentials->secrets->pdata[0]), 32);
-        peer_credentials_unref(credentials);
+        ck_assert_uint_eq(credentials->len, 1);
+        ck_assert_uint_eq(g_bytes_get_size(credentials->pdata[0]), 32);
+        g_ptr_array_unref(credentials);
     } else {
         ck_assert_ptr_null(credentials);
         ck_assert_msg(strstr(error->message, fault) != NULL, "%s", error->message);
@@ -34,9 +33,8 @@ START_TEST(a_secret_is_long_enough_and_nobody_elses)
     g_autofree char *directory = g_dir_make_tmp("brood-peer-XXXXXX", NULL);
     g_autofree char *path = g_build_filename(directory, "secret", NULL);
     g_autofree char *endless = g_strnfill(PEER_SECRET_MAX + 1, 'x');
-    const struct peer_options options = {.secret_file = path};
     g_autoptr(GError) error = NULL;
-    ck_assert_ptr_null(peer_credentials_read_if_changed(&options, NULL, &error));
+    ck_assert_ptr_null(peer_secrets_read(path, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, path));
     expect_secret(path, "0123456789abcdef0123456789abcdef \r\n\n", 0600, NULL);
     expect_secret(path, "0123456789abcdef0123456789abcdef", 0640, NULL);
@@ -75,23 +73,22 @@ START_TEST(a_secret_that_is_half_written_replaces_none)
 {
     g_autofree char *directory = g_dir_make_tmp("brood-peer-XXXXXX", NULL);
     g_autofree char *path = g_build_filename(directory, "secret", NULL);
-    const struct peer_options options = {.secret_file = path};
     g_autoptr(GError) error = NULL;
     write_secret(path, OLD);
-    struct peer_credentials *first = peer_credentials_read_if_changed(&options, NULL, NULL);
-    struct peer_credentials *same = peer_credentials_read_if_changed(&options, first, NULL);
+    GPtrArray *first = peer_secrets_read(path, NULL, NULL);
+    GPtrArray *same = peer_secrets_read(path, first, NULL);
     ck_assert_ptr_eq(first, same);
     write_secret(path, OLD "\n" NEW);
-    ck_assert_ptr_null(peer_credentials_read_if_changed(&options, first, &error));
+    ck_assert_ptr_null(peer_secrets_read(path, first, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "half written"));
     write_secret(path, OLD "\n" NEW "\n");
-    struct peer_credentials *second = peer_credentials_read_if_changed(&options, first, NULL);
+    GPtrArray *second = peer_secrets_read(path, first, NULL);
     ck_assert_ptr_nonnull(second);
     ck_assert_ptr_ne(first, second);
-    ck_assert_uint_eq(second->secrets->len, 2);
-    peer_credentials_unref(first);
-    peer_credentials_unref(same);
-    peer_credentials_unref(second);
+    ck_assert_uint_eq(second->len, 2);
+    g_ptr_array_unref(first);
+    g_ptr_array_unref(same);
+    g_ptr_array_unref(second);
     unlink(path);
     rmdir(directory);
 }
@@ -102,15 +99,14 @@ START_TEST(a_secret_that_stays_needs_no_newline)
 {
     g_autofree char *directory = g_dir_make_tmp("brood-peer-XXXXXX", NULL);
     g_autofree char *path = g_build_filename(directory, "secret", NULL);
-    const struct peer_options options = {.secret_file = path};
     write_secret(path, OLD);
-    struct peer_credentials *first = peer_credentials_read_if_changed(&options, NULL, NULL);
+    GPtrArray *first = peer_secrets_read(path, NULL, NULL);
     write_secret(path, "\n" OLD); /* what was read is not what it was */
-    struct peer_credentials *second = peer_credentials_read_if_changed(&options, first, NULL);
+    GPtrArray *second = peer_secrets_read(path, first, NULL);
     ck_assert_ptr_nonnull(second);
     ck_assert_ptr_eq(first, second);
-    peer_credentials_unref(first);
-    peer_credentials_unref(second);
+    g_ptr_array_unref(first);
+    g_ptr_array_unref(second);
     unlink(path);
     rmdir(directory);
 }

@@ -359,7 +359,7 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     wait_until(
         "a cut file is refused",
         lambda: "holds no certificate" in alarms(cluster).get("credentials_refused", "")
-        and re.search("HTTPS keeps.*holds no certificate", cluster.server(1).log_text()),
+        and re.search("previous credentials.*holds no certificate", cluster.server(1).log_text()),
         10 * cluster.slow,
         0.1,
     )
@@ -568,7 +568,7 @@ def replace_all_certificates(cluster, new):
 
     def change(programs, action):
         def changes():
-            return [program.log_text().count("HTTPS uses the new") for program in programs]
+            return [program.log_text().count("new credentials are") for program in programs]
 
         before = changes()
         action()
