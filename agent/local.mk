@@ -38,12 +38,12 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor/supervisor.c agent/decide/supervisor/supervisor.h \
 	agent/decide/supervisor/supervisor_assignments.c \
 	agent/decide/supervisor/supervisor_child.c agent/decide/supervisor/supervisor_child.h \
+	agent/decide/supervisor/supervisor_decisions.c \
 	agent/decide/supervisor/supervisor_effects.c \
 	agent/decide/supervisor/supervisor_handoff.c \
 	agent/decide/supervisor/supervisor_internal.h \
 	agent/decide/supervisor/supervisor_life.c agent/decide/supervisor/supervisor_life.h \
 	agent/decide/supervisor/supervisor_processes.c \
-	agent/decide/supervisor/supervisor_questions.c \
 	agent/decide/supervisor/supervisor_transition.c \
 	agent/logs/log_file.c agent/logs/log_file.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \

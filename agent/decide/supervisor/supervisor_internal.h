@@ -66,7 +66,7 @@ void supervisor_deliver_signal(struct supervisor *supervisor, struct child *chil
 /* Remembers that the child's epoch is over on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 
-/* supervisor_questions.c: each chooses the event to look up in the table. */
+/* supervisor_decisions.c: each chooses the event to look up in the table. */
 enum life_event supervisor_ask_start(const struct supervisor *supervisor,
                                      const struct child *child);
 enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,

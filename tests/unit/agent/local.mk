@@ -1,27 +1,49 @@
 # tests/unit/agent
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/agent/test_agent
-tests_unit_agent_test_agent_SOURCES = tests/unit/agent/test_main.c tests/lib/cases.c tests/lib/cases.h tests/lib/busy_daemon.c tests/lib/busy_daemon.h tests/unit/agent/suites.h \
+tests_unit_agent_test_agent_SOURCES = \
+	tests/lib/busy_daemon.c tests/lib/busy_daemon.h \
+	tests/lib/cases.c tests/lib/cases.h \
+	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
-	tests/unit/agent/test_agent_http.c tests/unit/agent/test_launch.c \
-	tests/unit/agent/test_message_request.c tests/unit/agent/test_secret_mask.c tests/unit/agent/test_session.c \
-	tests/unit/agent/test_handoff.c \
-	tests/unit/agent/scenario.c tests/unit/agent/scenario.h \
-	tests/unit/agent/test_supervisor_adoption.c tests/unit/agent/test_process_owner.c tests/unit/agent/test_channel.c tests/unit/agent/test_channel_line.c \
-	tests/unit/agent/test_check_policy.c tests/unit/agent/test_checks.c tests/unit/agent/test_check_command.c \
-	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h tests/unit/agent/test_supervisor_checks.c \
-	tests/unit/agent/test_notify_message.c tests/unit/agent/test_environment.c \
-	tests/unit/agent/test_lease.c tests/unit/agent/test_supervisor_life.c tests/unit/agent/test_logs.c \
-	tests/unit/agent/test_start_diagnosis.c \
-	tests/unit/agent/test_http_answer.c \
+	tests/unit/agent/suites.h \
+	tests/unit/agent/test_agent_http.c \
+	tests/unit/agent/test_channel.c \
+	tests/unit/agent/test_check_command.c \
+	tests/unit/agent/test_checks.c \
+	tests/unit/agent/test_launch.c \
+	tests/unit/agent/test_logs.c \
+	tests/unit/agent/test_main.c \
+	tests/unit/agent/test_message_request.c \
 	tests/unit/agent/test_port_owner.c \
-	tests/unit/agent/test_exit_reason.c tests/unit/agent/test_last_words.c \
-	tests/unit/agent/test_assignment_events.c tests/unit/agent/test_reports.c \
-	tests/unit/agent/test_restart_policy.c tests/unit/agent/test_stop_signal.c tests/unit/agent/test_store.c \
-	tests/unit/agent/test_supervisor.c tests/unit/agent/test_supervisor_walk.c tests/unit/agent/test_supervisor_assignments.c
-tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/endings.txt\" \
+	tests/unit/agent/test_process_owner.c \
+	tests/unit/agent/test_session.c \
+	tests/unit/agent/test_start_diagnosis.c \
+	tests/unit/agent/test_stop_signal.c \
+	tests/unit/agent/test_store.c \
+	tests/unit/agent/decide/scenario.c tests/unit/agent/decide/scenario.h \
+	tests/unit/agent/decide/test_assignment_events.c \
+	tests/unit/agent/decide/test_channel_line.c \
+	tests/unit/agent/decide/test_check_policy.c \
+	tests/unit/agent/decide/test_environment.c \
+	tests/unit/agent/decide/test_exit_reason.c \
+	tests/unit/agent/decide/test_handoff.c \
+	tests/unit/agent/decide/test_http_response.c \
+	tests/unit/agent/decide/test_last_words.c \
+	tests/unit/agent/decide/test_lease.c \
+	tests/unit/agent/decide/test_notify_message.c \
+	tests/unit/agent/decide/test_reports.c \
+	tests/unit/agent/decide/test_restart_policy.c \
+	tests/unit/agent/decide/test_secret_mask.c \
+	tests/unit/agent/decide/test_supervisor.c \
+	tests/unit/agent/decide/test_supervisor_adoption.c \
+	tests/unit/agent/decide/test_supervisor_assignments.c \
+	tests/unit/agent/decide/test_supervisor_checks.c \
+	tests/unit/agent/decide/test_supervisor_life.c \
+	tests/unit/agent/decide/test_supervisor_walk.c
+tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/decide/endings.txt\" \
 	-DWARDEN_PATH=\"$(abs_top_builddir)/brood-warden\"
 EXTRA_tests_unit_agent_test_agent_DEPENDENCIES = brood-runner
 tests_unit_agent_test_agent_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
 endif
-EXTRA_DIST += tests/unit/agent/endings.txt
+EXTRA_DIST += tests/unit/agent/decide/endings.txt

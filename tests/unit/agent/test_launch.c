@@ -1,6 +1,6 @@
 #include "agent/start/account.h"
 #include "agent/start/launch.h"
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -2,7 +2,7 @@
 #include "base/error.h"
 #include "base/folder.h"
 #include "model/limits.h"
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <glib/gstdio.h>

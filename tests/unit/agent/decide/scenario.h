@@ -8,8 +8,8 @@
  * signal= signal_index= incarnation= ordered= streak= port=LABEL ready=notify|exec
  * health=notify|none handoff= state= state_index=. Effects are joined by "; "; writing of records
  * is left out unless `show_saves` is set. */
-#ifndef BROOD_TESTS_UNIT_AGENT_SCENARIO_H
-#define BROOD_TESTS_UNIT_AGENT_SCENARIO_H
+#ifndef BROOD_TESTS_UNIT_AGENT_DECIDE_SCENARIO_H
+#define BROOD_TESTS_UNIT_AGENT_DECIDE_SCENARIO_H
 
 #include "agent/decide/supervisor/supervisor.h"
 

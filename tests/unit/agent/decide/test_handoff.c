@@ -1,5 +1,5 @@
 /* What the supervisor does about a child's state when it is moved. */
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 
 static struct scenario *s;

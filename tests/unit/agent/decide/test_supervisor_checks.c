@@ -1,5 +1,5 @@
 /* Children whose readiness and health are checked: what the supervisor makes of the answers. */
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <signal.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 #include "agent/decide/assignment_events.h"
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
 

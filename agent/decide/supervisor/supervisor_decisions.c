@@ -1,4 +1,4 @@
-/* supervisor_questions.c — decides which event of the life table applies: may a child start now,
+/* supervisor_decisions.c — decides which event of the life table applies: may a child start now,
  * and does its end lead to a restart, a back-off or a final state? */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "model/spec/spec.h"

@@ -1,4 +1,4 @@
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "model/json/json.h"
 #include "model/spec/signals.h"
 #include "model/spec/spec.h"

@@ -1,4 +1,4 @@
-#include "tests/unit/agent/scenario.h"
+#include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <signal.h>
 #include <string.h>
