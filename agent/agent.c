@@ -436,7 +436,7 @@ static _Noreturn void become_warden(struct agent *agent)
 
 /* -1 with errno; EWOULDBLOCK if a live warden holds the lock. Retries, because a process that the
  * dead warden had just forked may hold it briefly. */
-static int take_wardens_lock(const char *data_dir)
+static int acquire_warden_lock(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
     int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600); /* a reader could lock it */
@@ -453,14 +453,14 @@ static int take_wardens_lock(const char *data_dir)
 
 void agent_outlive_warden(struct agent *agent)
 {
-    int lock = take_wardens_lock(agent->options->data_dir);
+    int lock = acquire_warden_lock(agent->options->data_dir);
     if (lock < 0 && errno == EWOULDBLOCK) {
         /* Another warden was started while this agent was paused. The processes are its own. */
         g_warning("nothing is ended: the data directory belongs to another warden");
         return;
     }
     /* The lease that a leave has erased must not come back. */
-    if (!agent->telling && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
+    if (!agent->reporting_leave && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
     if (!agent_empty_leftovers(agent))
         g_warning("some processes of the dead warden cannot be killed");
     if (lock >= 0) close(lock);

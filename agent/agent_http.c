@@ -139,13 +139,13 @@ static enum MHD_Result continue_messages(struct message_request *request,
 {
     struct fault fault = {.code = FAULT_NONE};
     if (*body_size > 0) {
-        message_request_take(request, body, *body_size);
+        message_request_append(request, body, *body_size);
         *body_size = 0;
         return MHD_YES;
     }
     if (!message_request_has_begun(request) && !message_request_begin(request, &fault))
         return respond_fault(connection, &fault);
-    return message_request_is_ready(request) ? message_request_answer(request) : MHD_YES;
+    return message_request_is_ready(request) ? message_request_respond(request) : MHD_YES;
 }
 
 /* Not ready: the daemon is being closed. */
@@ -155,7 +155,7 @@ static enum MHD_Result continue_logs(const struct pending *pending,
     if (!log_request_is_ready(pending->log)) return MHD_NO;
     if (!log_request_has_found(pending->log) && !pending->is_known)
         return respond_problem(connection, FAULT_NOT_FOUND, "", "no such child on this node");
-    return log_request_answer(pending->log);
+    return log_request_respond(pending->log);
 }
 
 static const char *header(struct MHD_Connection *connection, const char *name)

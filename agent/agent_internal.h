@@ -37,7 +37,7 @@ struct agent {
     uv_work_t own_lookup;   /* of the agent's own user */
     GQueue queued_starts;   /* those of `awaited` that wait for their batch */
     uint64_t next_batch_ms; /* not before: a slow disk must leave the loop time for the rest */
-    bool takes_burst;       /* more assignments than a batch are being fed */
+    bool in_burst;          /* more assignments than a batch are being fed */
     bool looks_up_self;     /* that is in progress */
     struct child_checks *checks;
     struct artifact_needs *artifacts;
@@ -57,15 +57,15 @@ struct agent {
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */
-    bool leaving, telling;           /* a clean leave; its last report is under way */
+    bool leaving, reporting_leave;   /* a clean leave; its last report is under way */
     bool restarting;                 /* only the agent exits; the warden starts another */
     bool warden_lost, finished;
 };
 
 /* effects.c: feeds the supervisor and carries its effects out. */
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
-void agent_on_registered(const Brood__AgentRegistered *answer, void *agent);
-void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *agent);
+void agent_on_registered(const Brood__AgentRegistered *response, void *agent);
+void agent_on_assignments(const Brood__Assignments *response, bool whole, void *agent);
 void agent_report(struct agent *agent, const char *name);
 void agent_report_all(struct agent *agent);
 /* Tries to write the records that could not be written. */
@@ -81,7 +81,7 @@ void agent_leave_begin(struct agent *agent);
 /* During a leave, after a child has ended: reports the leave if none is left. */
 void agent_leave_check(struct agent *agent);
 /* session_hooks.left. */
-void agent_on_left(bool told, void *agent);
+void agent_on_left(bool reported, void *agent);
 /* The callback of agent->leave_limit: some children have not stopped in time. */
 void agent_on_leave_limit(void *agent);
 

@@ -256,7 +256,7 @@ static bool has_backlog(const struct agent *agent)
 /* A restart does not wait behind first starts. */
 static bool is_of_burst(const struct agent *agent, const struct supervisor_effect *effect)
 {
-    return agent->takes_burst || (effect->incarnation == 1 && has_backlog(agent));
+    return agent->in_burst || (effect->incarnation == 1 && has_backlog(agent));
 }
 
 /* Goes on with a start whose files are there. */
@@ -307,7 +307,7 @@ static void carry_out_start(struct agent *agent, const struct supervisor_effect 
 }
 
 /* Cancels a start that still waits, and so is unknown to the warden. False if there is none. */
-static bool agent_give_up_start(struct agent *agent, const struct supervisor_effect *effect)
+static bool cancel_start(struct agent *agent, const struct supervisor_effect *effect)
 {
     struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, effect->name);
     if (awaited == NULL) return false;
@@ -328,7 +328,7 @@ static bool agent_give_up_start(struct agent *agent, const struct supervisor_eff
 /* An agent that is leaving waits for this stop, and for hooks.after_stop. */
 static void await_stop(struct agent *agent, const struct supervisor_effect *effect)
 {
-    if (!agent->leaving || agent->telling) return;
+    if (!agent->leaving || agent->reporting_leave) return;
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     int64_t limit_ms = effect->kill_after_ms;
     if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
@@ -344,7 +344,7 @@ static void carry_out_stop(struct agent *agent, const struct supervisor_effect *
     struct warden_identity identity = identity_of(effect);
     g_message("stop name=%s epoch=%" PRIu64 " signal=%d within_ms=%" PRId64, effect->name,
               effect->epoch, effect->signal, effect->kill_after_ms);
-    if (agent_give_up_start(agent, effect)) return;
+    if (cancel_start(agent, effect)) return;
     if (!warden_link_stop(agent->link, &identity, effect->signal, effect->kill_after_ms, &error))
         g_warning("stop name=%s: %s", effect->name, error->message);
     await_stop(agent, effect);
@@ -369,11 +369,11 @@ static void carry_out_signal(struct agent *agent, const struct supervisor_effect
         g_warning("signal name=%s: %s", effect->name, error->message);
 }
 
-static void carry_out_ask_runner(struct agent *agent, const struct supervisor_effect *effect)
+static void carry_out_runner_request(struct agent *agent, const struct supervisor_effect *effect)
 {
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    if (!warden_link_ask_runner(agent->link, &identity, effect->request, effect->value, &error))
+    if (!warden_link_runner_request(agent->link, &identity, effect->request, effect->value, &error))
         g_warning("ask the runner name=%s: %s", effect->name, error->message);
 }
 
@@ -420,7 +420,7 @@ static void carry_out_save(struct agent *agent, const char *name, enum superviso
 
 /* Report the end of an epoch only after the disk has it. The leader may place the child elsewhere
  * at once, and with the old record the next agent would start it here too. */
-static bool may_tell(struct agent *agent, const Brood__ChildStatus *status)
+static bool may_report(struct agent *agent, const Brood__ChildStatus *status)
 {
     return !status->ended || !g_hash_table_contains(agent->unsaved, status->name) ||
            save_or_note(agent, status->name);
@@ -444,17 +444,18 @@ static void carry_out_forget(struct agent *agent, const char *name)
  * would make later reports look stale. */
 static void put_report(struct agent *agent, const Brood__ChildStatus *status)
 {
-    Brood__ChildStatus told = *status;
+    Brood__ChildStatus reported = *status;
     if (g_hash_table_contains(agent->not_started, status->name) ||
         g_hash_table_contains(agent->awaited, status->name))
-        told.incarnation -= 1;
+        reported.incarnation -= 1;
     /* People want the program's pid; the agent itself needs the runner's. */
-    if (told.has_pid && told.runner != NULL && told.runner->main_pid > 0)
-        told.pid = told.runner->main_pid;
+    if (reported.has_pid && reported.runner != NULL && reported.runner->main_pid > 0)
+        reported.pid = reported.runner->main_pid;
     const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
-    if (awaited != NULL && awaited->fetch != NULL) told.reason = (char *)"fetching its artifacts";
-    artifact_needs_show(agent->artifacts, &told);
-    reports_put(agent->reports, &told);
+    if (awaited != NULL && awaited->fetch != NULL)
+        reported.reason = (char *)"fetching its artifacts";
+    artifact_needs_show(agent->artifacts, &reported);
+    reports_put(agent->reports, &reported);
 }
 
 /* Each report is a write on every server, so it waits for what is about to follow: the outcome of
@@ -468,24 +469,24 @@ static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStat
 }
 
 /* The servers count a child as starting from its assignment on. */
-static bool is_no_news(const struct agent *agent, const Brood__ChildStatus *status)
+static bool is_redundant(const struct agent *agent, const Brood__ChildStatus *status)
 {
     const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
-    return agent->takes_burst && status->incarnation == 1 && awaited != NULL &&
+    return agent->in_burst && status->incarnation == 1 && awaited != NULL &&
            awaited->queued.data != NULL;
 }
 
 void agent_report(struct agent *agent, const char *name)
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
-    if (status == NULL || is_no_news(agent, status)) return;
+    if (status == NULL || is_redundant(agent, status)) return;
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
     trace_note(TRACE_CHILD, "%s %s epoch=%" PRIu64 " incarnation=%u pid=%d", name, state,
                status->epoch, status->incarnation, status->pid);
     g_message("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
               status->epoch, state, status->incarnation, status->pid,
               status->reason != NULL ? status->reason : "");
-    if (!may_tell(agent, status)) return;
+    if (!may_report(agent, status)) return;
     put_report(agent, status);
     session_report(agent->session, report_wait_ms(agent, status));
 }
@@ -513,16 +514,16 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
-    case EFFECT_ASK_RUNNER: carry_out_ask_runner(agent, effect); break;
-    case EFFECT_HANDOFF_ASK: handoffs_request_state(agent->handoffs, effect); break;
-    case EFFECT_CONFLICT_ASK: handoffs_resolve_conflict(agent->handoffs, effect); break;
-    case EFFECT_HANDOFF_GIVE: handoffs_deliver_state(agent->handoffs, effect); break;
+    case EFFECT_RUNNER_REQUEST: carry_out_runner_request(agent, effect); break;
+    case EFFECT_HANDOFF_REQUEST: handoffs_request_state(agent->handoffs, effect); break;
+    case EFFECT_CONFLICT_REQUEST: handoffs_resolve_conflict(agent->handoffs, effect); break;
+    case EFFECT_HANDOFF_DELIVER: handoffs_deliver_state(agent->handoffs, effect); break;
     case EFFECT_SAVE: carry_out_save(agent, effect->name, cause); break;
     case EFFECT_FORGET: carry_out_forget(agent, effect->name); break;
     case EFFECT_REPORT: agent_report(agent, effect->name); break;
     case EFFECT_REPORT_DEAD: report_unwanted(agent, effect->name, effect->epoch, true); break;
     case EFFECT_REPORT_STUCK: report_unwanted(agent, effect->name, effect->epoch, false); break;
-    case EFFECT_CHECK: child_checks_look(agent->checks, effect->name); break;
+    case EFFECT_CHECK: child_checks_update(agent->checks, effect->name); break;
     }
 }
 
@@ -568,7 +569,7 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
 static void finish_turn(struct agent *agent)
 {
     /* Only as fast as the warden takes them, so that no stop or restart waits behind a burst. */
-    bool filling = agent->takes_burst && agent->queued_starts.length < BATCH_STARTS;
+    bool filling = agent->in_burst && agent->queued_starts.length < BATCH_STARTS;
     if (has_batch(agent) && !filling && clock_boot_ms() >= agent->next_batch_ms &&
         !warden_link_is_behind(agent->link))
         start_batch(agent);
@@ -584,7 +585,7 @@ static void finish_turn(struct agent *agent)
 static void report_one(const struct supervisor_child_view *view, void *data)
 {
     struct agent *agent = data;
-    if (view->status != NULL && may_tell(agent, view->status)) put_report(agent, view->status);
+    if (view->status != NULL && may_report(agent, view->status)) put_report(agent, view->status);
 }
 
 void agent_save_again(void *data)
@@ -635,36 +636,36 @@ bool agent_recall(struct agent *agent, GError **error)
 
 static void feed_all(struct agent *agent, const struct assignment_events *batch)
 {
-    agent->takes_burst = batch->events->len > BATCH_STARTS;
+    agent->in_burst = batch->events->len > BATCH_STARTS;
     for (guint i = 0; i < batch->events->len; i++)
         agent_feed(agent, &g_array_index(batch->events, struct supervisor_event, i));
-    agent->takes_burst = false;
+    agent->in_burst = false;
     if (has_batch(agent) && !agent->warden_lost) finish_turn(agent);
 }
 
-void agent_on_registered(const Brood__AgentRegistered *answer, void *data)
+void agent_on_registered(const Brood__AgentRegistered *response, void *data)
 {
     struct agent *agent = data;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_registration(&batch, answer);
+    assignment_events_from_registration(&batch, response);
     feed_all(agent, &batch);
     assignment_events_close(&batch);
     agent_report_all(agent);
-    for (size_t i = 0; i < answer->n_kill; i++) {
-        const Brood__LiveChild *killed = answer->kill[i];
+    for (size_t i = 0; i < response->n_kill; i++) {
+        const Brood__LiveChild *killed = response->kill[i];
         if (killed->name != NULL &&
             !supervisor_is_alive(agent->supervisor, killed->name, killed->epoch))
             report_unwanted(agent, killed->name, killed->epoch, true); /* it was, a moment ago */
     }
 }
 
-void agent_on_assignments(const Brood__Assignments *answer, bool whole, void *data)
+void agent_on_assignments(const Brood__Assignments *response, bool whole, void *data)
 {
     struct agent *agent = data;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, agent->supervisor, answer, whole);
+    assignment_events_from_assignments(&batch, agent->supervisor, response, whole);
     feed_all(agent, &batch);
     assignment_events_close(&batch);
 }

@@ -15,19 +15,19 @@ static void finish(struct agent *agent)
     deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
 }
 
-void agent_on_left(bool told, void *data)
+void agent_on_left(bool reported, void *data)
 {
     struct agent *agent = data;
-    g_message("left node=%s reported=%d", agent->options->name, told);
+    g_message("left node=%s reported=%d", agent->options->name, reported);
     finish(agent);
 }
 
 void agent_leave_check(struct agent *agent)
 {
-    if (!agent->ready || agent->finished || agent->telling ||
+    if (!agent->ready || agent->finished || agent->reporting_leave ||
         supervisor_any_alive(agent->supervisor))
         return;
-    agent->telling = true;
+    agent->reporting_leave = true;
     deadline_set(&agent->leave_limit, UINT64_MAX);
     /* Erase the stored lease first, or the next agent could start children that run elsewhere by
      * then. If that fails, do not report the leave: the children move when the lease ends. */

@@ -4,7 +4,7 @@
 
 static struct {
     uv_async_t async;
-    stop_signal_function *heard;
+    stop_signal_function *received;
     void *data;
 } waker;
 static volatile sig_atomic_t from_warden, from_others;
@@ -24,11 +24,11 @@ static void on_woken(uv_async_t *async)
     /* Clear each flag first: a later signal then wakes the loop again. */
     if (from_others) {
         from_others = 0;
-        waker.heard(false, waker.data);
+        waker.received(false, waker.data);
     }
     if (from_warden) {
         from_warden = 0;
-        waker.heard(true, waker.data);
+        waker.received(true, waker.data);
     }
 }
 
@@ -45,9 +45,9 @@ static void listen_to(void (*handler)(int, siginfo_t *, void *))
     sigaction(SIGINT, &action, NULL);
 }
 
-void stop_signal_open(uv_loop_t *loop, stop_signal_function *heard, void *data)
+void stop_signal_open(uv_loop_t *loop, stop_signal_function *received, void *data)
 {
-    waker.heard = heard;
+    waker.received = received;
     waker.data = data;
     uv_async_init(loop, &waker.async, on_woken);
     listen_to(on_signal);

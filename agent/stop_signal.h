@@ -8,7 +8,7 @@
 
 /* Called in the loop. The warden's signal means leave; anyone else's ends only this process. */
 typedef void stop_signal_function(bool from_warden, void *data);
-void stop_signal_open(uv_loop_t *loop, stop_signal_function *heard, void *data);
+void stop_signal_open(uv_loop_t *loop, stop_signal_function *received, void *data);
 void stop_signal_close(void);
 
 #endif

@@ -192,7 +192,7 @@ static struct child_exit exit_of(const struct warden_exited *message)
         .code = message->code,
         .signal = message->signal,
         .oom = (enum warden_oom)message->oom,
-        .asked = message->asked,
+        .sent_signal = message->sent_signal,
         .late = message->late != 0,
         .limit_ms = message->limit_ms,
         .left = message->left,
@@ -253,8 +253,8 @@ static void on_unkillable(const struct warden_unkillable *message, void *data)
 static void on_output_lost(const struct warden_lost *message, void *data)
 {
     struct agent *agent = data;
-    logs_tell_lost(agent->logs, message->identity.name, message->identity.epoch,
-                   message->identity.incarnation, message->bytes);
+    logs_report_lost(agent->logs, message->identity.name, message->identity.epoch,
+                     message->identity.incarnation, message->bytes);
 }
 
 static void on_notify(const struct warden_notify *message, int socket, void *data)

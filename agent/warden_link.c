@@ -59,7 +59,7 @@ static void close_all(int *descriptors, size_t count)
     }
 }
 
-static void take_descriptors(struct msghdr *header, int descriptors[static DESCRIPTORS_MAX])
+static void receive_descriptors(struct msghdr *header, int descriptors[static DESCRIPTORS_MAX])
 {
     for (struct cmsghdr *control = CMSG_FIRSTHDR(header); control != NULL;
          control = CMSG_NXTHDR(header, control)) {
@@ -179,7 +179,7 @@ static bool receive(struct warden_link *link)
         return false;
     }
     int descriptors[DESCRIPTORS_MAX] = {-1, -1, -1};
-    take_descriptors(&header, descriptors);
+    receive_descriptors(&header, descriptors);
     const struct warden_header *message = (const struct warden_header *)link->buffer;
     if (header.msg_flags & MSG_TRUNC || (size_t)size < sizeof *message ||
         message->size != (size_t)size || size_of(message->kind) != (size_t)size) {
@@ -325,13 +325,14 @@ bool warden_link_signal(struct warden_link *link, const struct warden_identity *
     return send_message(link, &message, sizeof message, false, error);
 }
 
-bool warden_link_ask_runner(struct warden_link *link, const struct warden_identity *identity,
-                            enum runner_request request, int32_t value, GError **error)
+bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
+                                enum runner_request request, int32_t value, GError **error)
 {
-    struct warden_ask_runner message = {.header = warden_header(WARDEN_ASK_RUNNER, sizeof message),
-                                        .identity = *identity,
-                                        .request = request,
-                                        .value = value};
+    struct warden_runner_request message = {
+        .header = warden_header(WARDEN_RUNNER_REQUEST, sizeof message),
+        .identity = *identity,
+        .request = request,
+        .value = value};
     return send_message(link, &message, sizeof message, false, error);
 }
 
@@ -385,7 +386,7 @@ bool warden_link_serving(struct warden_link *link, GError **error)
 
 /* ---- the lease ---- */
 
-void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
+void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
 {
     struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
                                    .end_ms = end_ms,
@@ -393,7 +394,7 @@ void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
     send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
-void warden_tell_hanging(int socket)
+void warden_send_hanging(int socket)
 {
     struct warden_header message = warden_header(WARDEN_HANGING, sizeof message);
     send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);

@@ -54,8 +54,8 @@ struct launch_order {
 bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error);
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error);
-bool warden_link_ask_runner(struct warden_link *link, const struct warden_identity *identity,
-                            enum runner_request request, int32_t value, GError **error);
+bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
+                                enum runner_request request, int32_t value, GError **error);
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
                       int64_t kill_after_ms, GError **error);
 /* Postpones the kill of a stopping process until at least `kill_after_ms` from now. */
@@ -77,9 +77,9 @@ bool warden_link_is_read(const struct warden_link *link);
 
 /* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
  * is dropped, and the next renewal replaces it. */
-void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms);
+void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms);
 /* Asks the warden to kill and restart this agent, whose main loop hangs. */
-void warden_tell_hanging(int socket);
+void warden_send_hanging(int socket);
 
 /* Has the warden closed its end of `socket`? Needs no link, and never blocks. */
 bool warden_is_gone(int socket);

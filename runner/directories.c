@@ -21,27 +21,27 @@ static const struct {
 };
 
 /* An unprivileged agent cannot write to the system's directories. */
-static const char *top_of(const struct setting *setting)
+static const char *top_of(const struct exec_context *context)
 {
-    return geteuid() == 0 ? "/" : g_hash_table_lookup(setting->variables, "BROOD_DATA_DIR");
+    return geteuid() == 0 ? "/" : g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
 }
 
-char *directory_path(const struct setting *setting, const Brood__Directory *directory)
+char *directory_path(const struct exec_context *context, const Brood__Directory *directory)
 {
-    return g_build_filename(top_of(setting), types[directory->type].base, directory->path, NULL);
+    return g_build_filename(top_of(context), types[directory->type].base, directory->path, NULL);
 }
 
-void directories_export(struct setting *setting)
+void directories_export(struct exec_context *context)
 {
     for (size_t type = 0; type < G_N_ELEMENTS(types); type++) {
         g_autoptr(GString) paths = g_string_new(NULL);
-        for (size_t i = 0; i < setting->spec->n_directories; i++) {
-            if (setting->spec->directories[i]->type != type) continue;
-            g_autofree char *path = directory_path(setting, setting->spec->directories[i]);
+        for (size_t i = 0; i < context->spec->n_directories; i++) {
+            if (context->spec->directories[i]->type != type) continue;
+            g_autofree char *path = directory_path(context, context->spec->directories[i]);
             g_string_append_printf(paths, ":%s", path);
         }
-        if (paths->len > 0 && !g_hash_table_contains(setting->variables, types[type].variable))
-            g_hash_table_insert(setting->variables, g_strdup(types[type].variable),
+        if (paths->len > 0 && !g_hash_table_contains(context->variables, types[type].variable))
+            g_hash_table_insert(context->variables, g_strdup(types[type].variable),
                                 g_strdup(paths->str + 1));
     }
 }
@@ -59,22 +59,22 @@ static int descend(int parent, const char *name, bool creates)
     return next;
 }
 
-static int open_below(const struct setting *setting, Brood__Directory__Type type, const char *path,
-                      bool creates)
+static int open_below(const struct exec_context *context, Brood__Directory__Type type,
+                      const char *path, bool creates)
 {
     g_autofree char *relative = g_build_filename(types[type].base + 1, path, NULL);
     g_auto(GStrv) names = g_strsplit(relative, "/", -1);
-    int at = open(top_of(setting), DIRECTORY_FLAGS);
+    int at = open(top_of(context), DIRECTORY_FLAGS);
     for (char **name = names; *name != NULL && at >= 0; name++)
         at = descend(at, *name, creates);
     return at;
 }
 
-static bool make_one(const struct setting *setting, const Brood__Directory *directory)
+static bool make_one(const struct exec_context *context, const Brood__Directory *directory)
 {
-    const Brood__RunnerOrder *order = setting->order;
+    const Brood__RunnerOrder *order = context->order;
     mode_t mask = umask(022); /* the child's is not meant for the parents */
-    int made = open_below(setting, directory->type, directory->path, true);
+    int made = open_below(context, directory->type, directory->path, true);
     umask(mask);
     if (made < 0) return false;
     bool gives = order->has_uid && directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
@@ -84,17 +84,17 @@ static bool make_one(const struct setting *setting, const Brood__Directory *dire
     return good;
 }
 
-bool directories_make(const struct setting *setting, struct start_failure *failure)
+bool directories_make(const struct exec_context *context, struct start_failure *failure)
 {
-    for (size_t i = 0; i < setting->spec->n_directories; i++) {
-        const Brood__Directory *directory = setting->spec->directories[i];
-        g_autofree char *path = directory_path(setting, directory);
+    for (size_t i = 0; i < context->spec->n_directories; i++) {
+        const Brood__Directory *directory = context->spec->directories[i];
+        g_autofree char *path = directory_path(context, directory);
         /* The administrator may have closed it on purpose. */
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))
             continue;
-        if (make_one(setting, directory)) continue;
-        setting_fail(failure, "directory '%s' cannot be made", path);
+        if (make_one(context, directory)) continue;
+        exec_context_fail(failure, "directory '%s' cannot be made", path);
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;
     }
@@ -117,18 +117,18 @@ static bool remove_tree(int parent, const char *name, unsigned depth)
     return unlinkat(parent, name, AT_REMOVEDIR) == 0;
 }
 
-void directories_remove(const struct setting *setting)
+void directories_remove(const struct exec_context *context)
 {
-    for (size_t i = 0; i < setting->spec->n_directories; i++) {
-        const Brood__Directory *directory = setting->spec->directories[i];
+    for (size_t i = 0; i < context->spec->n_directories; i++) {
+        const Brood__Directory *directory = context->spec->directories[i];
         if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || directory->preserve) continue;
         g_autofree char *above = g_path_get_dirname(directory->path);
         g_autofree char *name = g_path_get_basename(directory->path);
-        int parent = open_below(setting, directory->type, above, false);
+        int parent = open_below(context, directory->type, above, false);
         if (parent < 0) continue;
         if (!remove_tree(parent, name, 0))
-            setting_log("runtime directory '%s' cannot be removed: %s", directory->path,
-                        g_strerror(errno));
+            exec_context_log("runtime directory '%s' cannot be removed: %s", directory->path,
+                             g_strerror(errno));
         close(parent);
     }
 }

@@ -6,18 +6,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-void setting_open(struct setting *setting, const Brood__RunnerOrder *order)
+void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order)
 {
-    *setting = (struct setting){
+    *context = (struct exec_context){
         .order = order, .spec = order->spec, .variables = variables_new(), .outside = {-1, -1}};
     for (size_t i = 0; i < order->n_variables; i++) {
         g_auto(GStrv) pair = g_strsplit(order->variables[i], "=", 2);
-        g_hash_table_replace(setting->variables, g_strdup(pair[0]), g_strdup(pair[1]));
+        g_hash_table_replace(context->variables, g_strdup(pair[0]), g_strdup(pair[1]));
     }
 }
 
 /* To stdout, because the last line on stderr is taken for the reason of a crash. */
-void setting_log(const char *format, ...)
+void exec_context_log(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -26,7 +26,7 @@ void setting_log(const char *format, ...)
     dprintf(STDOUT_FILENO, "brood: %s\n", text);
 }
 
-bool setting_fail(struct start_failure *failure, const char *format, ...)
+bool exec_context_fail(struct start_failure *failure, const char *format, ...)
 {
     const char *why = g_strerror(errno);
     va_list arguments;
@@ -38,7 +38,7 @@ bool setting_fail(struct start_failure *failure, const char *format, ...)
     return false;
 }
 
-char *setting_read_file(const char *path, size_t size_max)
+char *exec_context_read_file(const char *path, size_t size_max)
 {
     struct stat status;
     if (stat(path, &status) != 0) return NULL;

@@ -11,7 +11,7 @@ struct view {
     int mounts, root;
 };
 
-struct setting {
+struct exec_context {
     const Brood__RunnerOrder *order;
     const Brood__ChildSpec *spec;
     GHashTable *variables; /* name → value; without those of env_files */
@@ -20,31 +20,31 @@ struct setting {
 };
 
 /* exec_context.c. Borrows `order`, and lasts as long as the process. */
-void setting_open(struct setting *setting, const Brood__RunnerOrder *order);
+void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order);
 /* Writes a line into the child's log. */
-void setting_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
+void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
 /* Sets a failure that another try on this node does not mend: the text, and what errno says.
  * Returns false. */
-bool setting_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
+bool exec_context_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
-char *setting_read_file(const char *path, size_t size_max);
+char *exec_context_read_file(const char *path, size_t size_max);
 
 /* directories.c */
-char *directory_path(const struct setting *setting, const Brood__Directory *directory);
+char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
 /* Sets RUNTIME_DIRECTORY and its kin, unless the spec does. */
-void directories_export(struct setting *setting);
-bool directories_make(const struct setting *setting, struct start_failure *failure);
+void directories_export(struct exec_context *context);
+bool directories_make(const struct exec_context *context, struct start_failure *failure);
 /* The runtime directories that are not to be preserved. */
-void directories_remove(const struct setting *setting);
+void directories_remove(const struct exec_context *context);
 
 /* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */
-bool sandbox_make(struct setting *setting, struct start_failure *failure);
-bool sandbox_join(const struct setting *setting, pid_t runner, struct start_failure *failure);
-bool sandbox_leave(const struct setting *setting, struct start_failure *failure);
+bool sandbox_make(struct exec_context *context, struct start_failure *failure);
+bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure);
+bool sandbox_leave(const struct exec_context *context, struct start_failure *failure);
 
 /* execute.c. Turns the calling process into `hook`, or into the spec's command if that is NULL. It
  * dies with `parent`. `main_pid` is 0 while there is no main process. Returns only if it fails. */
-struct start_failure setting_execute(struct setting *setting, const Brood__Hook *hook, pid_t parent,
-                                     pid_t main_pid);
+struct start_failure exec_context_execute(struct exec_context *context, const Brood__Hook *hook,
+                                          pid_t parent, pid_t main_pid);
 
 #endif

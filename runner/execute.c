@@ -19,27 +19,28 @@
 
 /* ---------------------------------------------------------------- environment and arguments */
 
-static void take_variable(void *name, void *value, void *data)
+static void set_variable(void *name, void *value, void *data)
 {
-    struct setting *setting = data;
-    if (!environment_is_reserved(name) && secrets_find(setting->spec, name) == NULL)
-        g_hash_table_replace(setting->variables, g_strdup(name), g_strdup(value));
+    struct exec_context *context = data;
+    if (!environment_is_reserved(name) && secrets_find(context->spec, name) == NULL)
+        g_hash_table_replace(context->variables, g_strdup(name), g_strdup(value));
 }
 
-/* `tells`: log an optional file that is there, but cannot be read. */
-static bool read_env_files(struct setting *setting, bool tells, struct start_failure *failure)
+/* `verbose`: log an optional file that is there, but cannot be read. */
+static bool read_env_files(struct exec_context *context, bool verbose,
+                           struct start_failure *failure)
 {
     g_autoptr(GHashTable) found = variables_new();
-    for (size_t i = 0; i < setting->spec->n_env_files; i++) {
-        bool optional = setting->spec->env_files[i][0] == '-';
-        const char *path = setting->spec->env_files[i] + optional;
-        g_autofree char *text = setting_read_file(path, LIMIT_ENV_FILE_BYTES);
+    for (size_t i = 0; i < context->spec->n_env_files; i++) {
+        bool optional = context->spec->env_files[i][0] == '-';
+        const char *path = context->spec->env_files[i] + optional;
+        g_autofree char *text = exec_context_read_file(path, LIMIT_ENV_FILE_BYTES);
         if (text != NULL) variables_parse(found, text);
-        else if (!optional) return setting_fail(failure, "environment file '%s'", path);
-        else if (tells && errno != ENOENT)
-            setting_log("environment file '%s' is skipped: %s", path, g_strerror(errno));
+        else if (!optional) return exec_context_fail(failure, "environment file '%s'", path);
+        else if (verbose && errno != ENOENT)
+            exec_context_log("environment file '%s' is skipped: %s", path, g_strerror(errno));
     }
-    g_hash_table_foreach(found, take_variable, setting);
+    g_hash_table_foreach(found, set_variable, context);
     return true;
 }
 
@@ -57,17 +58,17 @@ static char **list_variables(GHashTable *variables)
 }
 
 /* NULL if they are too many. */
-static char **list_arguments(const struct setting *setting, const Brood__ChildSpec *spec,
+static char **list_arguments(const struct exec_context *context, const Brood__ChildSpec *spec,
                              char *const *variables)
 {
     /* Every user can read a command line, so a secret stands for itself there. */
     for (size_t i = 0; i < spec->n_secrets; i++) {
         const char *name = spec->secrets[i]->key;
-        g_hash_table_replace(setting->variables, g_strdup(name), g_strdup_printf("${%s}", name));
+        g_hash_table_replace(context->variables, g_strdup(name), g_strdup_printf("${%s}", name));
     }
     if (spec_process(spec)->expand_variables)
-        return variables_expand(setting->variables, spec->command, spec->n_command);
-    const char *main_pid = g_hash_table_lookup(setting->variables, "MAINPID");
+        return variables_expand(context->variables, spec->command, spec->n_command);
+    const char *main_pid = g_hash_table_lookup(context->variables, "MAINPID");
     char **arguments = environment_arguments(spec, variables);
     for (char **argument = arguments; main_pid != NULL && *argument != NULL; argument++) {
         g_auto(GStrv) parts = g_strsplit(*argument, "${MAINPID}", -1);
@@ -86,7 +87,7 @@ static bool set_at_most(int resource, struct rlimit *limit, rlim_t most)
 }
 
 /* Units ask for generous limits, and count on getting the closest that the machine allows. */
-static bool set_rlimit(const Brood__StringEntry *entry, bool tells)
+static bool set_rlimit(const Brood__StringEntry *entry, bool verbose)
 {
     int resource = rlimit_from_name(entry->key);
     struct rlimit limit, own;
@@ -99,24 +100,25 @@ static bool set_rlimit(const Brood__StringEntry *entry, bool tells)
                kernel_file_read(AT_FDCWD, "/proc/sys/fs/nr_open", most, sizeof most) &&
                set_at_most(resource, &limit, strtoul(most, NULL, 10));
     if (!set && !set_at_most(resource, &limit, own.rlim_max)) return false;
-    if (tells)
-        setting_log("rlimits.%s is %s, but this node allows only %ju", entry->key, entry->value,
-                    (uintmax_t)limit.rlim_max);
+    if (verbose)
+        exec_context_log("rlimits.%s is %s, but this node allows only %ju", entry->key,
+                         entry->value, (uintmax_t)limit.rlim_max);
     return true;
 }
 
-/* `tells`: log what the node does not allow. */
-static bool set_attributes(const Brood__Process *process, bool tells, struct start_failure *failure)
+/* `verbose`: log what the node does not allow. */
+static bool set_attributes(const Brood__Process *process, bool verbose,
+                           struct start_failure *failure)
 {
     g_autofree char *score = g_strdup_printf("%d", process->oom_score_adjust);
     if (process->oom_score_adjust != 0 &&
-        !kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", score) && tells)
-        setting_log("oom_score_adjust %s is not in force: %s", score, g_strerror(errno));
+        !kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", score) && verbose)
+        exec_context_log("oom_score_adjust %s is not in force: %s", score, g_strerror(errno));
     for (size_t i = 0; i < process->n_rlimits; i++)
-        if (!set_rlimit(process->rlimits[i], tells))
-            return setting_fail(failure, "rlimits.%s cannot be set", process->rlimits[i]->key);
+        if (!set_rlimit(process->rlimits[i], verbose))
+            return exec_context_fail(failure, "rlimits.%s cannot be set", process->rlimits[i]->key);
     return process->nice == 0 || setpriority(PRIO_PROCESS, 0, process->nice) == 0 ||
-           setting_fail(failure, "nice %d cannot be set", process->nice);
+           exec_context_fail(failure, "nice %d cannot be set", process->nice);
 }
 
 static bool add_group(struct warden_start *start, const char *name, struct start_failure *failure)
@@ -165,22 +167,22 @@ static bool set_privileges(const Brood__ChildSpec *spec, struct start_failure *f
     for (size_t i = 0; i < spec_process(spec)->n_ambient_capabilities; i++) {
         const char *name = spec->process->ambient_capabilities[i];
         if (!raise_ambient(capability_from_name(name)))
-            return setting_fail(failure, "this node cannot give it %s", name);
+            return exec_context_fail(failure, "this node cannot give it %s", name);
     }
     return !spec_sandbox(spec)->no_new_privileges || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 ||
-           setting_fail(failure, "no_new_privileges cannot be set");
+           exec_context_fail(failure, "no_new_privileges cannot be set");
 }
 
-static bool become(const struct setting *setting, const Brood__Hook *hook, pid_t parent,
+static bool become(const struct exec_context *context, const Brood__Hook *hook, pid_t parent,
                    struct start_failure *failure)
 {
-    const Brood__ChildSpec *spec = setting->spec;
+    const Brood__ChildSpec *spec = context->spec;
     const Brood__Process *process = spec_process(spec);
     Brood__Privileges privileges = hook != NULL ? hook->privileges : process->privileges;
     struct warden_start start = {.set_user = 0};
     enum warden_step step;
-    if (privileges == BROOD__PRIVILEGES__FULL && !sandbox_leave(setting, failure)) return false;
-    if (privileges == BROOD__PRIVILEGES__USER && !find_user(setting->order, &start, failure))
+    if (privileges == BROOD__PRIVILEGES__FULL && !sandbox_leave(context, failure)) return false;
+    if (privileges == BROOD__PRIVILEGES__USER && !find_user(context->order, &start, failure))
         return false;
     if (!set_attributes(process, hook == NULL, failure)) return false;
     /* Across the change of user. exec drops all but the ambient ones. */
@@ -192,28 +194,28 @@ static bool become(const struct setting *setting, const Brood__Hook *hook, pid_t
     return privileges == BROOD__PRIVILEGES__FULL || set_privileges(spec, failure);
 }
 
-struct start_failure setting_execute(struct setting *setting, const Brood__Hook *hook, pid_t parent,
-                                     pid_t main_pid)
+struct start_failure exec_context_execute(struct exec_context *context, const Brood__Hook *hook,
+                                          pid_t parent, pid_t main_pid)
 {
     struct start_failure failure;
-    Brood__ChildSpec spec = *setting->spec;
-    if (!read_env_files(setting, hook == NULL, &failure)) return failure;
+    Brood__ChildSpec spec = *context->spec;
+    if (!read_env_files(context, hook == NULL, &failure)) return failure;
     if (main_pid > 0)
-        g_hash_table_replace(setting->variables, g_strdup("MAINPID"),
+        g_hash_table_replace(context->variables, g_strdup("MAINPID"),
                              g_strdup_printf("%d", main_pid));
     if (hook != NULL) {
         spec.command = hook->command;
         spec.n_command = hook->n_command;
         /* A hook often runs the daemon's own program, which must not say READY=1 for it. */
-        g_hash_table_remove(setting->variables, "NOTIFY_SOCKET");
-        g_hash_table_remove(setting->variables, "BROOD_CHANNEL_FD");
+        g_hash_table_remove(context->variables, "NOTIFY_SOCKET");
+        g_hash_table_remove(context->variables, "BROOD_CHANNEL_FD");
     }
-    g_auto(GStrv) variables = list_variables(setting->variables);
-    g_auto(GStrv) arguments = list_arguments(setting, &spec, variables);
+    g_auto(GStrv) variables = list_variables(context->variables);
+    g_auto(GStrv) arguments = list_arguments(context, &spec, variables);
     if (arguments == NULL || arguments[0] == NULL)
         return start_failure_from_warden(&spec, WARDEN_STEP_EXEC,
                                          arguments == NULL ? E2BIG : ENOENT);
-    if (!become(setting, hook, parent, &failure)) return failure;
+    if (!become(context, hook, parent, &failure)) return failure;
     spawn_exec(arguments, variables);
     return start_failure_from_warden(&spec, WARDEN_STEP_EXEC, errno);
 }

@@ -54,11 +54,11 @@ static void task_end(struct task *task, int status)
 static _Noreturn void run(struct runner *runner, const Brood__Hook *hook, pid_t parent, int outcome)
 {
     /* Without a cgroup, our process group is all that the warden can fence. */
-    if (!runner->setting.order->weak) setsid();
+    if (!runner->context.order->weak) setsid();
     if (hook != NULL) dup2(runner->hook_errors[1], STDERR_FILENO);
-    else if (runner->setting.spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, 0);
+    else if (runner->context.spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, 0);
     struct start_failure failure =
-        setting_execute(&runner->setting, hook, parent, runner->main.pid);
+        exec_context_execute(&runner->context, hook, parent, runner->main.pid);
     ssize_t ignored = write(outcome, &failure, sizeof failure);
     (void)ignored; /* the exit code tells too */
     _exit(RUNNER_EXIT_NOT_EXECUTED);
@@ -74,7 +74,7 @@ void runner_spawn(struct runner *runner, const Brood__Hook *hook)
     pid_t pid = pipe2(outcome, O_CLOEXEC | O_NONBLOCK) == 0 ? fork() : -1;
     if (pid == 0) run(runner, hook, parent, outcome[1]);
     if (pid < 0) {
-        task->failure = start_failure_from_warden(runner->setting.spec, WARDEN_STEP_CLONE, errno);
+        task->failure = start_failure_from_warden(runner->context.spec, WARDEN_STEP_CLONE, errno);
         close_one(&outcome[0]);
     } else {
         task->pid = pid;
@@ -82,7 +82,7 @@ void runner_spawn(struct runner *runner, const Brood__Hook *hook)
         runner->has_children = true;
     }
     close_one(&outcome[1]);
-    if (hook == NULL && runner->setting.spec->channel) close(WARDEN_CHANNEL_FD);
+    if (hook == NULL && runner->context.spec->channel) close(WARDEN_CHANNEL_FD);
 }
 
 bool runner_adopt(struct runner *runner, pid_t pid)
@@ -108,7 +108,7 @@ static void reap(struct runner *runner)
     runner->has_children = pid == 0;
 }
 
-static void take_request(struct runner *runner, enum runner_request request, int value)
+static void handle_request(struct runner *runner, enum runner_request request, int value)
 {
     switch (request) {
     case RUNNER_SIGNAL:
@@ -129,11 +129,11 @@ static void read_signals(struct runner *runner)
 {
     struct signalfd_siginfo info;
     while (read(runner->signals, &info, sizeof info) == sizeof info) {
-        if (info.ssi_signo == SIGTERM && runner->setting.order->has_check_of) runner->kill = true;
+        if (info.ssi_signo == SIGTERM && runner->context.order->has_check_of) runner->kill = true;
         int request = (int)info.ssi_signo - SIGRTMIN;
         if (request >= 0 && request < RUNNER_REQUESTS && info.ssi_code == SI_QUEUE &&
             (pid_t)info.ssi_pid == getppid())
-            take_request(runner, (enum runner_request)request, info.ssi_int);
+            handle_request(runner, (enum runner_request)request, info.ssi_int);
     }
 }
 
@@ -199,8 +199,8 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
     sigprocmask(SIG_SETMASK, &all, NULL);
     *runner =
         (struct runner){.main = no_task, .hook = no_task, .report = BROOD__RUNNER_REPORT__INIT};
-    setting_open(&runner->setting, order);
-    directories_export(&runner->setting);
+    exec_context_open(&runner->context, order);
+    directories_export(&runner->context);
     if (order->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);
     runner->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
     if (runner->signals < 0 || pipe2(runner->hook_errors, O_CLOEXEC) != 0 ||

@@ -7,7 +7,7 @@
 #include "agent/decide/last_words.h"
 #include "runner/exec_context.h"
 
-#define RUNNER_FOR_EVER UINT64_MAX
+#define RUNNER_FOREVER UINT64_MAX
 #define RUNNER_EXIT_NOT_EXECUTED 127 /* as a shell reports it */
 
 /* A process that the runner waits for. */
@@ -20,7 +20,7 @@ struct task {
 };
 
 struct runner {
-    struct setting setting;
+    struct exec_context context;
     struct task main, hook;
     bool has_children;
     struct last_words words; /* of the newest hook */

@@ -52,14 +52,14 @@ static void kill_all(struct runner *runner)
 
 static pid_t read_pid_file(const char *path)
 {
-    g_autofree char *text = setting_read_file(path, PID_FILE_BYTES);
+    g_autofree char *text = exec_context_read_file(path, PID_FILE_BYTES);
     return text != NULL ? (pid_t)strtol(text, NULL, 10) : 0;
 }
 
 /* A pid file may be stale or forged, so it counts only if it names a process of this child. */
 static bool find_daemon(struct runner *runner)
 {
-    const char *path = runner->setting.spec->process->pid_file;
+    const char *path = runner->context.spec->process->pid_file;
     g_autoptr(GArray) pids = descendants_of(getpid());
     pid_t named = path != NULL ? read_pid_file(path) : 0;
     for (guint i = 0; i < pids->len; i++) {
@@ -74,7 +74,7 @@ static bool find_daemon(struct runner *runner)
 static bool main_lives(struct runner *runner)
 {
     if (runner->main.pid > 0) return true;
-    if (!spec_process(runner->setting.spec)->forking || runner->main.status != 0 ||
+    if (!spec_process(runner->context.spec)->forking || runner->main.status != 0 ||
         !find_daemon(runner))
         return false;
     enter(runner, runner->report.stage);
@@ -108,14 +108,14 @@ static bool always(struct runner *runner)
 }
 
 /* Why it failed, for g_free; or NULL. */
-static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condition *goes_on)
+static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condition *may_continue)
 {
     static const Brood__ChildSpec plain = BROOD__CHILD_SPEC__INIT;
     const struct task *task = &runner->hook;
     uint64_t end_ms = clock_boot_ms() + (uint64_t)hook->timeout_ms;
     runner_spawn(runner, hook);
     while (task->pid > 0) {
-        if (!goes_on(runner)) return g_strdup("it was cut short by the child's end");
+        if (!may_continue(runner)) return g_strdup("it was cut short by the child's end");
         if (runner_wait(runner, end_ms)) continue;
         task_signal(task, SIGSTOP); /* or a script would go on with its next line */
         descendants_signal(task->pid, SIGKILL);
@@ -134,14 +134,14 @@ static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condi
 
 /* The same for a list, up to the first failure that counts. */
 static char *run_hooks(struct runner *runner, const char *list, Brood__Hook *const *hooks,
-                       size_t count, hook_condition *goes_on)
+                       size_t count, hook_condition *may_continue)
 {
-    for (size_t i = 0; i < count && goes_on(runner); i++) {
-        g_autofree char *why = run_hook(runner, hooks[i], goes_on);
+    for (size_t i = 0; i < count && may_continue(runner); i++) {
+        g_autofree char *why = run_hook(runner, hooks[i], may_continue);
         if (why == NULL) continue;
         g_autofree char *text = g_strdup_printf("%s command %zu ('%.64s') failed: %.320s", list,
                                                 i + 1, hooks[i]->command[0], why);
-        setting_log("%s%s", text, hooks[i]->ignore_failure ? " (ignored)" : "");
+        exec_context_log("%s%s", text, hooks[i]->ignore_failure ? " (ignored)" : "");
         if (!hooks[i]->ignore_failure) return g_utf8_make_valid(text, -1);
     }
     return NULL;
@@ -157,25 +157,25 @@ static bool fail(struct runner *runner, Brood__ChildStatus__Failure class, const
     runner->report.reason = g_utf8_make_valid(reason, -1);
     runner_report(runner);
     while (is_wanted(runner))
-        runner_wait(runner, RUNNER_FOR_EVER);
+        runner_wait(runner, RUNNER_FOREVER);
     return false;
 }
 
 static bool run_start_hooks(struct runner *runner, const char *list, Brood__Hook *const *hooks,
-                            size_t count, hook_condition *goes_on)
+                            size_t count, hook_condition *may_continue)
 {
-    g_autofree char *why = run_hooks(runner, list, hooks, count, goes_on);
-    return goes_on(runner) &&
+    g_autofree char *why = run_hooks(runner, list, hooks, count, may_continue);
+    return may_continue(runner) &&
            (why == NULL || fail(runner, BROOD__CHILD_STATUS__FAILURE__HOOK, why));
 }
 
 static bool prepare(struct runner *runner)
 {
     struct start_failure failure;
-    if (!directories_make(&runner->setting, &failure) || !sandbox_make(&runner->setting, &failure))
+    if (!directories_make(&runner->context, &failure) || !sandbox_make(&runner->context, &failure))
         return fail(runner, failure.class, failure.reason);
-    runner->setting.is_made = true;
-    if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), before_start), is_wanted))
+    runner->context.is_made = true;
+    if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
         return false;
     kill_all(runner); /* what they have left would be taken for the daemon */
     return true;
@@ -185,7 +185,7 @@ static bool prepare(struct runner *runner)
 static bool await_daemon(struct runner *runner)
 {
     static const Brood__Ready usual = BROOD__READY__INIT;
-    const Brood__ChildSpec *spec = runner->setting.spec;
+    const Brood__ChildSpec *spec = runner->context.spec;
     int64_t limit_ms = (spec->ready != NULL ? spec->ready : &usual)->timeout_ms;
     uint64_t end_ms = runner->report.executed_ms + (uint64_t)limit_ms;
     while (runner->main.pid > 0 && is_wanted(runner) && runner_wait(runner, end_ms)) {}
@@ -215,12 +215,12 @@ static bool execute(struct runner *runner)
     runner_spawn(runner, NULL);
     pid_t pid = runner->main.pid; /* it may have ended by the time that its exec is seen */
     while (runner->main.outcome >= 0 && is_wanted(runner))
-        runner_wait(runner, RUNNER_FOR_EVER);
+        runner_wait(runner, RUNNER_FOREVER);
     if (failure->class != BROOD__CHILD_STATUS__FAILURE__NONE)
         return fail(runner, failure->retry ? BROOD__CHILD_STATUS__FAILURE__CRASH : failure->class,
                     failure->reason);
     MESSAGE_SET(&runner->report, main_pid, pid);
-    if (spec_process(runner->setting.spec)->forking && !await_daemon(runner)) return false;
+    if (spec_process(runner->context.spec)->forking && !await_daemon(runner)) return false;
     enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
     return true;
 }
@@ -230,8 +230,8 @@ static bool start(struct runner *runner)
     runner->main.status = W_EXITCODE(EXIT_FAILURE, 0); /* if it never runs */
     if (!prepare(runner) || !execute(runner)) return false;
     while (!runner->ready && is_running(runner))
-        runner_wait(runner, RUNNER_FOR_EVER);
-    if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), after_start), is_running))
+        runner_wait(runner, RUNNER_FOREVER);
+    if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_start), is_running))
         return false;
     enter(runner, BROOD__RUNNER_REPORT__STAGE__STARTED);
     return true;
@@ -241,7 +241,7 @@ static bool start(struct runner *runner)
 
 static void reload(struct runner *runner)
 {
-    const Brood__Reload *how = spec_reload(runner->setting.spec);
+    const Brood__Reload *how = spec_reload(runner->context.spec);
     uint32_t number = runner->reload; /* another request may come meanwhile */
     char *why = run_hooks(runner, "reload", how->commands, how->n_commands, is_running);
     if (why == NULL && !is_running(runner)) why = g_strdup("it ended during the reload");
@@ -255,7 +255,7 @@ static void serve(struct runner *runner)
 {
     while (is_running(runner))
         if (runner->reload != runner->report.reloaded) reload(runner);
-        else runner_wait(runner, RUNNER_FOR_EVER);
+        else runner_wait(runner, RUNNER_FOREVER);
 }
 
 /* ---------------------------------------------------------------- the end: docs/stopping.md */
@@ -263,45 +263,45 @@ static void serve(struct runner *runner)
 /* No process gets the same stop signal twice: many take that as an order to abort. */
 struct stop {
     int signal;
-    GArray *asked; /* pid_t */
+    GArray *signalled; /* pid_t */
 };
 
-static void ask(struct stop *stop, pid_t pid, int number)
+static void signal_once(struct stop *stop, pid_t pid, int number)
 {
-    if (stop->signal != number) g_array_set_size(stop->asked, 0);
+    if (stop->signal != number) g_array_set_size(stop->signalled, 0);
     stop->signal = number;
-    if (descendants_have(stop->asked, pid)) return;
-    g_array_append_val(stop->asked, pid);
+    if (descendants_have(stop->signalled, pid)) return;
+    g_array_append_val(stop->signalled, pid);
     kill(pid, number);
     kill(pid, SIGCONT);
 }
 
 /* `among`: only these; NULL: all. */
-static void ask_all(struct stop *stop, const GArray *among, int number)
+static void signal_all(struct stop *stop, const GArray *among, int number)
 {
     g_autoptr(GArray) pids = descendants_of(getpid());
     for (guint i = 0; i < pids->len; i++) {
         pid_t pid = g_array_index(pids, pid_t, i);
-        if (among == NULL || descendants_have(among, pid)) ask(stop, pid, number);
+        if (among == NULL || descendants_have(among, pid)) signal_once(stop, pid, number);
     }
 }
 
 static void stop_main(struct runner *runner, struct stop *stop)
 {
-    bool all = runner->setting.spec->stop_mode == BROOD__CHILD_SPEC__STOP_MODE__ALL;
+    bool all = runner->context.spec->stop_mode == BROOD__CHILD_SPEC__STOP_MODE__ALL;
     /* What is started from now on may be saving the program's work. */
     g_autoptr(GArray) present = descendants_of(getpid());
     while (runner->main.pid > 0 && !runner->kill) {
-        ask(stop, runner->main.pid, runner->stop_signal);
-        if (all || runner->last_call) ask_all(stop, present, runner->stop_signal);
-        runner_wait(runner, RUNNER_FOR_EVER);
+        signal_once(stop, runner->main.pid, runner->stop_signal);
+        if (all || runner->last_call) signal_all(stop, present, runner->stop_signal);
+        runner_wait(runner, RUNNER_FOREVER);
     }
 }
 
 static void stop_leftovers(struct runner *runner, struct stop *stop)
 {
-    const Brood__ChildSpec *spec = runner->setting.spec;
-    uint64_t end_ms = RUNNER_FOR_EVER; /* the warden keeps the time of a stop */
+    const Brood__ChildSpec *spec = runner->context.spec;
+    uint64_t end_ms = RUNNER_FOREVER; /* the warden keeps the time of a stop */
     if (is_wanted(runner)) {
         end_ms = clock_boot_ms() + (uint64_t)warden_rest_ms(spec->shutdown_ms, runner->main.status);
         runner->stop_signal = signal_from_name(spec->stop_signal);
@@ -310,18 +310,18 @@ static void stop_leftovers(struct runner *runner, struct stop *stop)
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
     g_autoptr(GArray) present = descendants_of(getpid());
     do
-        ask_all(stop, present, runner->stop_signal);
+        signal_all(stop, present, runner->stop_signal);
     while (runner->has_children && !runner->kill && runner_wait(runner, end_ms));
 }
 
 static void stop_processes(struct runner *runner, bool started)
 {
-    g_autoptr(GArray) asked = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    struct stop stop = {.asked = asked};
+    g_autoptr(GArray) signalled = g_array_new(FALSE, FALSE, sizeof(pid_t));
+    struct stop stop = {.signalled = signalled};
     /* SIGABRT is for a program that hangs, and is to show where. */
     if (started && runner->main.pid > 0 && runner->stop_signal != SIGABRT)
         runner->report.hook_trouble =
-            run_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), stop), has_time_to_stop);
+            run_hooks(runner, HOOKS(spec_hooks(runner->context.spec), stop), has_time_to_stop);
     stop_main(runner, &stop);
     if (runner->main.pid == 0) stop_leftovers(runner, &stop);
     MESSAGE_SET(&runner->report, late, runner->has_children);
@@ -334,21 +334,21 @@ static void clean_up(struct runner *runner)
     struct start_failure failure;
     struct child_exit exit = exit_of(&runner->main);
     const char *signal = exit.signal != 0 ? signal_to_name(exit.signal) : NULL;
-    GHashTable *variables = runner->setting.variables;
+    GHashTable *variables = runner->context.variables;
     g_hash_table_replace(variables, g_strdup("EXIT_CODE"),
                          g_strdup(exit.signal != 0 ? "killed" : "exited"));
     g_hash_table_replace(variables, g_strdup("EXIT_STATUS"),
                          signal != NULL ? g_strdup(signal + strlen("SIG"))
                                         : g_strdup_printf("%d", MAX(exit.code, exit.signal)));
     /* Never without the sandbox that the spec asks for. */
-    if (runner->setting.is_made) {
+    if (runner->context.is_made) {
         g_autofree char *why =
-            run_hooks(runner, HOOKS(spec_hooks(runner->setting.spec), after_stop), always);
+            run_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_stop), always);
         if (runner->report.hook_trouble == NULL)
             runner->report.hook_trouble = g_steal_pointer(&why);
     }
     kill_all(runner);
-    if (sandbox_leave(&runner->setting, &failure)) directories_remove(&runner->setting);
+    if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
 }
 
@@ -365,7 +365,7 @@ static _Noreturn void exit_as(int status)
     _exit(EXIT_FAILURE);
 }
 
-static _Noreturn void give_up(int code, const char *why)
+static _Noreturn void exit_with_error(int code, const char *why)
 {
     fprintf(stderr, RUNNER_PROGRAM ": %s\n", why);
     _exit(code);
@@ -374,15 +374,15 @@ static _Noreturn void give_up(int code, const char *why)
 /* ---------------------------------------------------------------- check commands */
 
 /* A check command sees what the program sees. */
-static _Noreturn void become_check(struct setting *setting, pid_t parent)
+static _Noreturn void become_check(struct exec_context *context, pid_t parent)
 {
     struct start_failure failure;
     Brood__Hook check = BROOD__HOOK__INIT;
-    check.command = setting->spec->command;
-    check.n_command = setting->spec->n_command;
-    if (sandbox_join(setting, setting->order->check_of, &failure))
-        failure = setting_execute(setting, &check, parent, 0);
-    give_up(RUNNER_EXIT_NOT_EXECUTED, failure.reason);
+    check.command = context->spec->command;
+    check.n_command = context->spec->n_command;
+    if (sandbox_join(context, context->order->check_of, &failure))
+        failure = exec_context_execute(context, &check, parent, 0);
+    exit_with_error(RUNNER_EXIT_NOT_EXECUTED, failure.reason);
 }
 
 /* Without cgroups only a subreaper can find all that a check command has started. SIGTERM, from
@@ -391,11 +391,11 @@ static _Noreturn void supervise_check(struct runner *runner)
 {
     pid_t self = getpid();
     if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || (runner->main.pid = fork()) < 0)
-        give_up(RUNNER_EXIT_NOT_EXECUTED, g_strerror(errno));
-    if (runner->main.pid == 0) become_check(&runner->setting, self);
+        exit_with_error(RUNNER_EXIT_NOT_EXECUTED, g_strerror(errno));
+    if (runner->main.pid == 0) become_check(&runner->context, self);
     runner->has_children = true;
     while (runner->main.pid > 0 && !runner->kill)
-        runner_wait(runner, RUNNER_FOR_EVER);
+        runner_wait(runner, RUNNER_FOREVER);
     kill_all(runner);
     exit_as(runner->main.status);
 }
@@ -414,12 +414,12 @@ int main(void)
 {
     struct runner runner;
     const Brood__RunnerOrder *order = read_order();
-    if (order == NULL) give_up(EXIT_FAILURE, "this program is started by brood's agent");
-    if (!runner_open(&runner, order)) give_up(EXIT_FAILURE, g_strerror(errno));
-    if (order->has_check_of && !order->weak) become_check(&runner.setting, getppid());
-    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) give_up(EXIT_FAILURE, g_strerror(errno));
+    if (order == NULL) exit_with_error(EXIT_FAILURE, "this program is started by brood's agent");
+    if (!runner_open(&runner, order)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
+    if (order->has_check_of && !order->weak) become_check(&runner.context, getppid());
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_error(EXIT_FAILURE, g_strerror(errno));
     if (order->has_check_of) supervise_check(&runner);
-    if (!runner_connect(&runner)) give_up(EXIT_FAILURE, g_strerror(errno));
+    if (!runner_connect(&runner)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
     bool started = start(&runner);
     if (started) serve(&runner);
     stop_processes(&runner, started);

@@ -21,9 +21,9 @@ struct place {
     int tree; /* a copy of its mounts from before any change, or -1 */
 };
 
-static bool has_mounts(const struct setting *setting)
+static bool has_mounts(const struct exec_context *context)
 {
-    const Brood__Sandbox *sandbox = spec_sandbox(setting->spec);
+    const Brood__Sandbox *sandbox = spec_sandbox(context->spec);
     return sandbox->private_tmp || sandbox->n_read_only > 0;
 }
 
@@ -58,20 +58,20 @@ static bool unshare_user(void)
            kernel_file_write(AT_FDCWD, "/proc/self/gid_map", group);
 }
 
-bool sandbox_join(const struct setting *setting, pid_t runner, struct start_failure *failure)
+bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure)
 {
     struct view view;
-    if (!has_mounts(setting)) return true;
+    if (!has_mounts(context)) return true;
     bool joined = view_open(&view, runner) &&
                   (geteuid() == 0 || setns(open_of(runner, "ns/user"), CLONE_NEWUSER) == 0) &&
                   view_enter(&view);
-    return joined || setting_fail(failure, "its sandbox cannot be entered");
+    return joined || exec_context_fail(failure, "its sandbox cannot be entered");
 }
 
-bool sandbox_leave(const struct setting *setting, struct start_failure *failure)
+bool sandbox_leave(const struct exec_context *context, struct start_failure *failure)
 {
-    return setting->outside.mounts < 0 || view_enter(&setting->outside) ||
-           setting_fail(failure, "its sandbox cannot be left");
+    return context->outside.mounts < 0 || view_enter(&context->outside) ||
+           exec_context_fail(failure, "its sandbox cannot be left");
 }
 
 /* ---------------------------------------------------------------- mounts */
@@ -112,20 +112,22 @@ static int copy_tree(const char *path)
 static bool add(GArray *places, const char *path, enum access access, struct start_failure *failure)
 {
     struct place place = {realpath(path, NULL), access, -1};
-    if (place.path == NULL) return errno == ENOENT || setting_fail(failure, "sandbox: '%s'", path);
+    if (place.path == NULL)
+        return errno == ENOENT || exec_context_fail(failure, "sandbox: '%s'", path);
     bool copies = access != EMPTY && strcmp(place.path, "/") != 0;
     if (copies) place.tree = copy_tree(place.path);
-    bool good = !copies || place.tree >= 0 || setting_fail(failure, "sandbox: '%s'", path);
+    bool good = !copies || place.tree >= 0 || exec_context_fail(failure, "sandbox: '%s'", path);
     g_array_append_val(places, place);
     return good;
 }
 
-static bool add_all(GArray *places, const struct setting *setting, struct start_failure *failure)
+static bool add_all(GArray *places, const struct exec_context *context,
+                    struct start_failure *failure)
 {
     static const char *const of_kernel[] = {"/dev", "/proc", "/sys"};
-    const Brood__Sandbox *sandbox = setting->spec->sandbox;
+    const Brood__Sandbox *sandbox = context->spec->sandbox;
     bool good =
-        add(places, g_hash_table_lookup(setting->variables, "BROOD_DATA_DIR"), OWN, failure);
+        add(places, g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"), OWN, failure);
     for (size_t i = 0; good && i < sandbox->n_read_only; i++) {
         good = add(places, sandbox->read_only[i], READ_ONLY, failure);
         if (strcmp(sandbox->read_only[i], "/") != 0) continue;
@@ -135,12 +137,12 @@ static bool add_all(GArray *places, const struct setting *setting, struct start_
     for (size_t i = 0; good && i < sandbox->n_writable; i++)
         good = add(places, sandbox->writable[i], WRITABLE, failure);
     /* Those of an unprivileged agent are in the data directory. */
-    for (size_t i = 0; good && geteuid() == 0 && i < setting->spec->n_directories; i++) {
-        g_autofree char *path = directory_path(setting, setting->spec->directories[i]);
+    for (size_t i = 0; good && geteuid() == 0 && i < context->spec->n_directories; i++) {
+        g_autofree char *path = directory_path(context, context->spec->directories[i]);
         good = add(places, path, WRITABLE, failure);
     }
     if (!good || !sandbox->private_tmp) return good;
-    const char *artifacts = g_hash_table_lookup(setting->variables, "BROOD_ARTIFACTS");
+    const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
     return (artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure)) &&
            add(places, "/tmp", EMPTY, failure) && add(places, "/var/tmp", EMPTY, failure);
 }
@@ -176,25 +178,25 @@ static bool mount_place(const struct place *place)
     return good;
 }
 
-bool sandbox_make(struct setting *setting, struct start_failure *failure)
+bool sandbox_make(struct exec_context *context, struct start_failure *failure)
 {
-    if (!has_mounts(setting)) return true;
-    bool allowed = geteuid() == 0 ? view_open(&setting->outside, getpid()) : unshare_user();
+    if (!has_mounts(context)) return true;
+    bool allowed = geteuid() == 0 ? view_open(&context->outside, getpid()) : unshare_user();
     if (!allowed || unshare(CLONE_NEWNS) != 0) {
-        setting->outside.mounts = -1;
-        return setting_fail(failure, "sandbox: this node gives it no mount namespace");
+        context->outside.mounts = -1;
+        return exec_context_fail(failure, "sandbox: this node gives it no mount namespace");
     }
     if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0)
-        return setting_fail(failure,
-                            "sandbox: its mounts cannot be kept apart (is / a mount point?)");
+        return exec_context_fail(failure,
+                                 "sandbox: its mounts cannot be kept apart (is / a mount point?)");
     g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
     g_array_set_clear_func(places, place_clear);
-    bool good = add_all(places, setting, failure);
+    bool good = add_all(places, context, failure);
     g_array_sort(places, compare_places);
     mode_t mask = umask(022);
     for (guint i = 0; good && i < places->len; i++) {
         const struct place *place = &g_array_index(places, struct place, i);
-        good = mount_place(place) || setting_fail(failure, "sandbox: '%s'", place->path);
+        good = mount_place(place) || exec_context_fail(failure, "sandbox: '%s'", place->path);
     }
     umask(mask);
     return good;

@@ -20,7 +20,7 @@ uint32_t dispatch(void *message, size_t size)
     switch (kind) {
     case WARDEN_START:
     case WARDEN_START_RUNNER: start_child(message, &strings); break;
-    case WARDEN_ASK_RUNNER: stop_ask_runner(message); break;
+    case WARDEN_RUNNER_REQUEST: stop_forward_runner_request(message); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
     case WARDEN_LEASE: fence_extend(message); break;

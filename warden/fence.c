@@ -10,7 +10,7 @@
 
 static struct lease_clock lease;
 /* Reported once for each lease that ends; there is nothing to report before the first. */
-static bool fence_told = true, unkillable_told = true;
+static bool fence_reported = true, unkillable_reported = true;
 
 void fence_open(uint64_t lease_ms)
 {
@@ -48,8 +48,8 @@ void fence_extend(const struct warden_lease *message)
         break;
     case LEASE_CLOCK_EXTENDED: break;
     }
-    fence_told = false;
-    unkillable_told = false;
+    fence_reported = false;
+    unkillable_reported = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
     trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
     guardian_set_deadline(lease_clock_guard_ms(&lease));
@@ -86,12 +86,12 @@ void fence_watch(const struct process *process)
 /* A process that outlives the lease is stuck in the kernel. */
 static void report_unkillable(uint64_t now_ms)
 {
-    if (unkillable_told) return;
+    if (unkillable_reported) return;
     if (now_ms < lease.end_ms) {
         loop_wake_at(lease.end_ms);
         return;
     }
-    unkillable_told = true;
+    unkillable_reported = true;
     TABLE_EACH (process)
         if (process_is_live(process) && process->ends_with_lease)
             process_report_unkillable(process);
@@ -116,11 +116,11 @@ void fence_on_tick(uint64_t now_ms)
         loop_wake_at(lease_clock_kill_ms(&lease));
         return;
     }
-    if (!fence_told) {
-        fence_told = true;
+    if (!fence_reported) {
+        fence_reported = true;
         trace_note(TRACE_LEASE, "ended");
         log_warning("the lease has ended");
-        link_tell_fenced();
+        link_notify_fenced();
     }
     report_unkillable(now_ms);
 }

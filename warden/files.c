@@ -40,7 +40,7 @@ static bool store(const char *path, const char *text)
     return written && rename(temporary, path) == 0;
 }
 
-static bool take_lock(const char *path)
+static bool acquire_lock(const char *path)
 {
     lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600); /* a reader could lock it */
     if (lock < 0) return false;
@@ -69,7 +69,7 @@ enum files_opened files_open(const char *directory, const char *pid_file)
         log_error("make %s: %s", directory, log_why(errno));
         return FILES_FAILED;
     }
-    if (!take_lock(path)) {
+    if (!acquire_lock(path)) {
         bool other = errno == EWOULDBLOCK;
         if (other) log_error("%s belongs to another brood agent that is running", directory);
         else log_error("lock %s: %s", path, log_why(errno));

@@ -21,8 +21,8 @@
 #define NAME "brood-guardian"
 #define LIVED_MS 1000 /* the least time between two starts */
 /* Number and interval of the pings to a warden whose lease has ended. */
-#define QUESTIONS 5
-#define QUESTION_MS 1000
+#define PINGS_MAX 5
+#define PING_MS 1000
 
 static struct {
     char **arguments;
@@ -39,7 +39,7 @@ static struct shared *shared;
 static int poke = -1; /* wakes a guardian that waits for no deadline */
 
 /* Overwrites argv, which is contiguous in memory, to change what ps shows. */
-static void take_name(void)
+static void set_process_title(void)
 {
     prctl(PR_SET_NAME, NAME);
     char **last = guardian.arguments;
@@ -68,21 +68,21 @@ static void keep_only(int descriptors[static KEPT])
 }
 
 /* A warden that has let a lease end: does it run at all? */
-struct doubt {
+struct liveness {
     uint64_t since_ms; /* 0: there is none */
-    unsigned questions;
+    unsigned pings;
 };
 
 /* Pings the warden with a harmless signal, and kills it after several unanswered pings. A timeout
  * would also fire after a suspend. */
-static void question(int warden, struct doubt *doubt)
+static void ping_warden(int warden, struct liveness *liveness)
 {
-    if (doubt->since_ms == 0) return;
-    if (atomic_load(&shared->turn_ms) >= doubt->since_ms) {
-        doubt->since_ms = 0;
+    if (liveness->since_ms == 0) return;
+    if (atomic_load(&shared->turn_ms) >= liveness->since_ms) {
+        liveness->since_ms = 0;
         return;
     }
-    if (doubt->questions++ < QUESTIONS) {
+    if (liveness->pings++ < PINGS_MAX) {
         syscall(SYS_pidfd_send_signal, warden, SIGCHLD, NULL, 0);
         return;
     }
@@ -92,7 +92,7 @@ static void question(int warden, struct doubt *doubt)
 
 /* Fences on behalf of a warden that is paused or blocked. */
 static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms,
-                        struct doubt *doubt)
+                        struct liveness *liveness)
 {
     uint64_t deadline_ms = atomic_load(&shared->deadline_ms);
     struct itimerspec when = {.it_value = {.tv_sec = 0}};
@@ -106,7 +106,7 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
                 log_warning("guardian: the warden has not fenced in time: killed what is left");
             /* Even with nothing to fence, the warden may be paused while its agent renews the
              * lease. Find out. */
-            *doubt = (struct doubt){.since_ms = clock_boot_ms()};
+            *liveness = (struct liveness){.since_ms = clock_boot_ms()};
         } else {
             when.it_value.tv_sec = (time_t)(deadline_ms / 1000);
             when.it_value.tv_nsec = (long)(deadline_ms % 1000) * 1000000 + 1;
@@ -116,17 +116,17 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
 }
 
 /* Until the warden has ended. */
-static void stand_by(const int descriptors[static KEPT])
+static void watch_warden(const int descriptors[static KEPT])
 {
     uint64_t handled_ms = 0, ignored;
-    struct doubt doubt = {.since_ms = 0};
+    struct liveness liveness = {.since_ms = 0};
     struct pollfd polled[] = {{.fd = descriptors[KEPT_WARDEN], .events = POLLIN},
                               {.fd = descriptors[KEPT_POKE], .events = POLLIN},
                               {.fd = descriptors[KEPT_TIMER], .events = POLLIN}};
     for (;;) {
-        on_deadline(descriptors, &handled_ms, &doubt);
-        int ready = poll(polled, 3, doubt.since_ms != 0 ? QUESTION_MS : -1);
-        if (ready == 0) question(descriptors[KEPT_WARDEN], &doubt);
+        on_deadline(descriptors, &handled_ms, &liveness);
+        int ready = poll(polled, 3, liveness.since_ms != 0 ? PING_MS : -1);
+        if (ready == 0) ping_warden(descriptors[KEPT_WARDEN], &liveness);
         if (ready < 1) continue;
         if (polled[0].revents != 0) return;
         for (size_t i = 1; i < 3; i++) {
@@ -141,7 +141,7 @@ static void stand_by(const int descriptors[static KEPT])
 static _Noreturn void guard(pid_t warden)
 {
     setsid();
-    take_name();
+    set_process_title();
     int descriptors[KEPT] = {
         [KEPT_WARDEN] = (int)syscall(SYS_pidfd_open, warden, 0),
         [KEPT_KILL] = cgroup_open_kill(false),
@@ -161,7 +161,7 @@ static _Noreturn void guard(pid_t warden)
     keep_only(descriptors);
     log_open();
     memory_lock();
-    if (!gone) stand_by(descriptors);
+    if (!gone) watch_warden(descriptors);
     /* ENODEV after a clean leave, or when the next warden was here already: nothing is left. */
     if (write(descriptors[KEPT_KILL], "1", 1) == 1)
         log_error("warden %d has died: its children and all that they started are killed", warden);

@@ -13,7 +13,7 @@
 #define RETRY_MS 10 /* after ETOOMANYREFS: no event tells when that is over */
 
 /* What a new agent hears, in this order. */
-enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_NEWS };
+enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };
 
 static struct {
     int socket; /* -1: no agent is there */
@@ -85,7 +85,7 @@ static bool send_child(struct process *process)
     };
     memcpy(message.limits, process->limits, sizeof process->limits);
     if (!send_message(&message, sizeof message, process)) return false;
-    process->unsent &= (uint8_t)~(NEWS_CHILD | NEWS_STARTED);
+    process->unsent &= (uint8_t)~(UNSENT_CHILD | UNSENT_STARTED);
     return true;
 }
 
@@ -125,8 +125,8 @@ static bool send_exited(const struct process *process, enum warden_message_kind 
         .oom = process->end->oom,
         .late = process->end->late,
         .limit_ms =
-            process->end->late ? (int64_t)(process->end->kill_ms - process->end->asked_ms) : 0,
-        .asked = process->end->asked,
+            process->end->late ? (int64_t)(process->end->kill_ms - process->end->stop_ms) : 0,
+        .sent_signal = process->end->sent_signal,
         .left = process->end->left,
     };
     memcpy(message.left_names, process->end->left_names, sizeof message.left_names);
@@ -165,24 +165,24 @@ static bool send_lost(struct process *process)
 }
 
 /* In the order of a child's life. False: the socket is full. */
-static bool send_news(struct process *process)
+static bool send_unsent(struct process *process)
 {
-    if (process->unsent & NEWS_STARTED && !send_started(process)) return false;
-    process->unsent &= (uint8_t)~NEWS_STARTED;
-    if (process->unsent & NEWS_NOTIFY && !send_notify(process)) return false;
-    process->unsent &= (uint8_t)~NEWS_NOTIFY;
+    if (process->unsent & UNSENT_STARTED && !send_started(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_STARTED;
+    if (process->unsent & UNSENT_NOTIFY && !send_notify(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_NOTIFY;
     /* Report lost output before the exit: afterwards the agent may ignore it. */
-    bool is_due = process->end->lost > 0 && process->unsent & (NEWS_LOST | NEWS_EXITED);
+    bool is_due = process->end->lost > 0 && process->unsent & (UNSENT_LOST | UNSENT_EXITED);
     if (is_due && !send_lost(process)) return false;
-    process->unsent &= (uint8_t)~NEWS_LOST;
-    if (process->unsent & NEWS_NOT_STARTED && !send_not_started(process)) return false;
-    process->unsent &= (uint8_t)~NEWS_NOT_STARTED;
-    if (process->unsent & NEWS_EXITED && !send_exited(process, WARDEN_EXITED)) return false;
-    process->unsent &= (uint8_t)~NEWS_EXITED;
-    if (process->unsent & NEWS_UNKILLABLE && !send_unkillable(process)) return false;
-    process->unsent &= (uint8_t)~NEWS_UNKILLABLE;
-    if (process->unsent & NEWS_EMPTY && !send_exited(process, WARDEN_EMPTY)) return false;
-    process->unsent &= (uint8_t)~NEWS_EMPTY;
+    process->unsent &= (uint8_t)~UNSENT_LOST;
+    if (process->unsent & UNSENT_NOT_STARTED && !send_not_started(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_NOT_STARTED;
+    if (process->unsent & UNSENT_EXITED && !send_exited(process, WARDEN_EXITED)) return false;
+    process->unsent &= (uint8_t)~UNSENT_EXITED;
+    if (process->unsent & UNSENT_UNKILLABLE && !send_unkillable(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_UNKILLABLE;
+    if (process->unsent & UNSENT_EMPTY && !send_exited(process, WARDEN_EMPTY)) return false;
+    process->unsent &= (uint8_t)~UNSENT_EMPTY;
     return true;
 }
 
@@ -195,13 +195,13 @@ static bool introduce(void)
     }
     if (agent.phase == PHASE_CHILDREN) {
         TABLE_EACH (process)
-            if (process->unsent & NEWS_CHILD && !send_child(process)) return false;
+            if (process->unsent & UNSENT_CHILD && !send_child(process)) return false;
         agent.phase = PHASE_READY;
     }
     if (agent.phase == PHASE_READY) {
         struct warden_header ready = warden_header(WARDEN_READY, sizeof ready);
         if (!send_message(&ready, sizeof ready, NULL)) return false;
-        agent.phase = PHASE_NEWS;
+        agent.phase = PHASE_EVENTS;
     }
     return true;
 }
@@ -226,7 +226,7 @@ void link_flush(void)
 {
     if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
     TABLE_EACH (process)
-        if (process->unsent != 0 && !send_news(process)) return;
+        if (process->unsent != 0 && !send_unsent(process)) return;
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
 
@@ -245,16 +245,16 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
     };
     snprintf(agent.hello.cgroup, sizeof agent.hello.cgroup, "%s", cgroup_path());
     TABLE_EACH (process) {
-        process->unsent = NEWS_CHILD;
-        if (process->end->lost > 0) process->unsent |= NEWS_LOST;
-        if (process->notify >= 0 && process->exec_done) process->unsent |= NEWS_NOTIFY;
+        process->unsent = UNSENT_CHILD;
+        if (process->end->lost > 0) process->unsent |= UNSENT_LOST;
+        if (process->notify >= 0 && process->exec_done) process->unsent |= UNSENT_NOTIFY;
         if (process->failed_step != 0) {
-            if (process->state == PROCESS_ENDED) process->unsent |= NEWS_NOT_STARTED;
+            if (process->state == PROCESS_ENDED) process->unsent |= UNSENT_NOT_STARTED;
             continue;
         }
-        if (process->state >= PROCESS_EXITED) process->unsent |= NEWS_EXITED;
-        if (process->state == PROCESS_ENDED) process->unsent |= NEWS_EMPTY;
-        else if (process->unkillable) process->unsent |= NEWS_UNKILLABLE;
+        if (process->state >= PROCESS_EXITED) process->unsent |= UNSENT_EXITED;
+        if (process->state == PROCESS_ENDED) process->unsent |= UNSENT_EMPTY;
+        else if (process->unkillable) process->unsent |= UNSENT_UNKILLABLE;
     }
     loop_add(descriptor, EPOLLIN, SOURCE_AGENT, 0);
     link_flush();
@@ -277,11 +277,11 @@ bool link_is_blocked(void)
     return agent.blocked;
 }
 
-void link_tell(struct process *process, enum process_news news)
+void link_notify(struct process *process, enum process_message message)
 {
     if (agent.socket < 0) return; /* link_open works out what the next agent must hear */
-    process->unsent |= (uint8_t)news;
-    if (!agent.blocked && agent.phase == PHASE_NEWS) send_news(process);
+    process->unsent |= (uint8_t)message;
+    if (!agent.blocked && agent.phase == PHASE_EVENTS) send_unsent(process);
 }
 
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error)
@@ -297,11 +297,11 @@ void link_refuse(const struct warden_identity *identity, enum warden_step step, 
     if (!agent.blocked) send_refusal();
 }
 
-void link_tell_fenced(void)
+void link_notify_fenced(void)
 {
     if (agent.socket < 0) return;
     agent.fenced_unsent = true;
-    if (!agent.blocked && agent.phase == PHASE_NEWS) send_fenced();
+    if (!agent.blocked && agent.phase == PHASE_EVENTS) send_fenced();
 }
 
 bool link_is_read(void)

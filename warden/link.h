@@ -13,10 +13,10 @@ void link_close(void);
 bool link_is_open(void);
 
 /* Flags a message as unsent, and sends it if possible. */
-void link_tell(struct process *process, enum process_news news);
+void link_notify(struct process *process, enum process_message message);
 /* Answers a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
-void link_tell_fenced(void);
+void link_notify_fenced(void);
 
 /* Has the agent read all that it was sent? False when there is none. */
 bool link_is_read(void);

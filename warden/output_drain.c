@@ -13,7 +13,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define ASK_MS 1000   /* how often the agent is pinged */
+#define PING_MS 1000  /* how often the agent is pinged */
 #define SILENT_MS 900 /* an agent that leaves a message unread this long is silent */
 #define EMPTY_MS 50   /* how often pipes are emptied then */
 /* The kernel gives the lowest number that is free, and a child has no more than twelve. */
@@ -21,10 +21,10 @@
 
 static int nowhere = -1;
 static uint64_t read_ms; /* when the agent was last seen to read */
-static uint64_t ask_ms;  /* when it is asked next */
+static uint64_t ping_ms; /* when it is asked next */
 static bool silent;      /* nobody reads … */
 static bool loses;       /* … and that costs output */
-static pid_t emptier;    /* 0: none lives */
+static pid_t drainer;    /* 0: none lives */
 static bool has_emptied; /* until then the pages of `lost` are left untouched */
 
 /* What warden and emptier share. */
@@ -38,8 +38,8 @@ bool output_open(void)
 {
     nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    read_ms = ask_ms = clock_boot_ms();
-    loop_wake_at(ask_ms + ASK_MS);
+    read_ms = ping_ms = clock_boot_ms();
+    loop_wake_at(ping_ms + PING_MS);
     return nowhere >= 0 && shared != MAP_FAILED;
 }
 
@@ -114,13 +114,13 @@ static void start_emptier(void)
 {
     pid_t warden = getpid();
     uint64_t silence = atomic_load(&shared->silences);
-    if (emptier != 0 || !any_waits()) return;
+    if (drainer != 0 || !any_waits()) return;
     has_emptied = true;
     table_set_inherited(true);
     pid_t pid = fork();
     if (pid == 0) empty_pipes(warden, silence);
     table_set_inherited(false);
-    if (pid > 0) emptier = pid; /* else it is tried again soon */
+    if (pid > 0) drainer = pid; /* else it is tried again soon */
 }
 
 void output_count(struct process *process)
@@ -134,19 +134,19 @@ void output_count(struct process *process)
     log_warning("output is lost: no agent reads it");
 }
 
-static void tell_lost(void)
+static void report_lost(void)
 {
     TABLE_EACH (process) {
         output_count(process);
-        if (process->end->lost > 0 && !silent) link_tell(process, NEWS_LOST);
+        if (process->end->lost > 0 && !silent) link_notify(process, UNSENT_LOST);
     }
 }
 
 bool output_on_end(pid_t pid)
 {
-    if (pid != emptier) return false;
-    emptier = 0;
-    tell_lost();
+    if (pid != drainer) return false;
+    drainer = 0;
+    report_lost();
     return true;
 }
 
@@ -156,18 +156,18 @@ void output_on_tick(uint64_t now_ms)
         if (silent) {
             silent = false;
             atomic_fetch_add(&shared->silences, 1);
-            tell_lost();
+            report_lost();
         }
         read_ms = now_ms;
-        if (now_ms >= ask_ms) {
+        if (now_ms >= ping_ms) {
             link_ping();
-            ask_ms = now_ms + ASK_MS;
+            ping_ms = now_ms + PING_MS;
         }
     } else if (now_ms >= read_ms + SILENT_MS) {
         if (!silent) loses = false;
         silent = true;
         start_emptier();
     }
-    uint64_t next_ms = ask_ms > now_ms ? ask_ms : read_ms + SILENT_MS;
+    uint64_t next_ms = ping_ms > now_ms ? ping_ms : read_ms + SILENT_MS;
     loop_wake_at(silent ? now_ms + EMPTY_MS : next_ms);
 }

@@ -73,7 +73,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
     process->end->failed_error = error;
     process_enter(process, PROCESS_ENDED);
     process->end->ended_ms = clock_boot_ms();
-    link_tell(process, NEWS_NOT_STARTED);
+    link_notify(process, UNSENT_NOT_STARTED);
 }
 
 /* Nothing of it lives. */
@@ -88,7 +88,7 @@ static void become_ended(struct process *process)
         process_fail(process, process->failed_step, process->end->failed_error);
         return;
     }
-    link_tell(process, NEWS_EMPTY);
+    link_notify(process, UNSENT_EMPTY);
     loop_wake_at(clock_boot_ms() + OUTPUT_POLL_MS);
 }
 
@@ -132,7 +132,7 @@ static void settle(struct process *process)
     }
     if (!empty) stop_rest(process);
     output_count(process);
-    if (process->failed_step == 0) link_tell(process, NEWS_EXITED);
+    if (process->failed_step == 0) link_notify(process, UNSENT_EXITED);
     if (empty) become_ended(process);
 }
 
@@ -201,7 +201,7 @@ void process_report_unkillable(struct process *process)
     if (process->state == PROCESS_ENDED) return;
     process->unkillable = true;
     log_about(LOG_LEVEL_WARNING, &process->identity, "was killed and lives on: unkillable");
-    link_tell(process, NEWS_UNKILLABLE);
+    link_notify(process, UNSENT_UNKILLABLE);
 }
 
 void process_kill(struct process *process)

@@ -17,15 +17,15 @@ enum process_state {
 };
 
 /* Messages not yet sent to the agent: bits of `process.unsent`. */
-enum process_news {
-    NEWS_CHILD = 1,
-    NEWS_STARTED = 2,
-    NEWS_NOT_STARTED = 4,
-    NEWS_EXITED = 8,
-    NEWS_EMPTY = 16,
-    NEWS_UNKILLABLE = 32,
-    NEWS_NOTIFY = 64,
-    NEWS_LOST = 128,
+enum process_message {
+    UNSENT_CHILD = 1,
+    UNSENT_STARTED = 2,
+    UNSENT_NOT_STARTED = 4,
+    UNSENT_EXITED = 8,
+    UNSENT_EMPTY = 16,
+    UNSENT_UNKILLABLE = 32,
+    UNSENT_NOTIFY = 64,
+    UNSENT_LOST = 128,
 };
 
 #define NEVER_MS UINT64_MAX
@@ -33,14 +33,14 @@ enum process_news {
 /* All zero while a process runs undisturbed. It is kept apart so that it is not resident then. */
 struct process_end {
     uint64_t lost; /* bytes of output discarded and not yet reported */
-    uint64_t asked_ms;
-    uint64_t kill_ms;   /* once `asked`: when the stop turns into a kill, or NEVER_MS */
+    uint64_t stop_ms;
+    uint64_t kill_ms;   /* once `sent_signal`: when the stop turns into a kill, or NEVER_MS */
     uint64_t killed_ms; /* when the kill was first sent */
     uint64_t ended_ms;
-    pid_t asked_last_pid; /* members_last_pid at asked_ms */
+    pid_t stop_last_pid; /* members_last_pid at stop_ms */
     int32_t failed_error;
     /* The rest is as in struct warden_exited. */
-    int32_t asked, code, signal;
+    int32_t sent_signal, code, signal;
     uint32_t left;
     bool late;
     uint8_t oom;
@@ -57,12 +57,12 @@ struct process {
     int events;                      /* cgroup.events, while waiting for the cgroup to empty */
     uint8_t given[4];                /* its own ends until it has unshared our descriptors, or 0 */
     uint8_t state;                   /* enum process_state */
-    uint8_t unsent;                  /* enum process_news */
+    uint8_t unsent;                  /* enum process_message */
     bool ends_with_lease : 1;        /* its policy */
     bool fenced : 1;                 /* it was stopped or killed because the lease ended */
     bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;
     bool is_runner : 1;               /* its main process is a runner */
-    bool rest_asked : 1;              /* the other processes got the stop signal too */
+    bool rest_signalled : 1;          /* the other processes got the stop signal too */
     uint8_t failed_step;              /* enum warden_step, or 0 */
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force */
     uint8_t stop_signal;

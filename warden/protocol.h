@@ -66,9 +66,9 @@ enum warden_message_kind {
     WARDEN_LOST, /* struct warden_lost: nobody read the output of this child, and it was full */
     /* agent → warden */
     WARDEN_HANGING, /* struct warden_header: the agent's main loop hangs: kill and restart it */
-    WARDEN_START_RUNNER, /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
-                            that the runner has for cleaning up after RUNNER_KILL */
-    WARDEN_ASK_RUNNER,   /* struct warden_ask_runner */
+    WARDEN_START_RUNNER,   /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
+                              that the runner has for cleaning up after RUNNER_KILL */
+    WARDEN_RUNNER_REQUEST, /* struct warden_runner_request */
 };
 
 /* A runner (runner/) stands between the warden and a program. Instead of the program's
@@ -145,7 +145,7 @@ struct warden_signal {
     uint32_t reserved; /* explicit padding, 0 */
 };
 
-struct warden_ask_runner {
+struct warden_runner_request {
     struct warden_header header;
     struct warden_identity identity;
     uint32_t request; /* RUNNER_READY or RUNNER_RELOAD */
@@ -253,7 +253,7 @@ struct warden_exited {
     uint32_t oom;  /* enum warden_oom, of any process of it */
     uint32_t late; /* 1: it did not end within `limit_ms` after it was asked to, and was killed */
     int64_t limit_ms;                  /* including later changes of the limit */
-    int32_t asked;                     /* the stop signal that was sent, or 0 */
+    int32_t sent_signal;               /* the stop signal that was sent, or 0 */
     uint32_t left;                     /* how many processes lived when the main one had ended */
     char left_names[WARDEN_LEFT_SIZE]; /* their names; if late, of those killed */
 };

@@ -22,7 +22,7 @@ bool request_name_is_good(const char name[static WARDEN_NAME_SIZE])
 }
 
 /* Takes `count` strings from `*at`; false when they do not end before `end`. */
-static bool take_strings(char **at, char *end, uint32_t count, char **strings)
+static bool parse_strings(char **at, char *end, uint32_t count, char **strings)
 {
     for (uint32_t i = 0; i < count; i++) {
         char *zero = memchr(*at, '\0', (size_t)(end - *at));
@@ -50,9 +50,9 @@ static const char *check_start(struct warden_start *start, size_t size,
     char *at = (char *)start + sizeof *start;
     char *end = (char *)start + size;
     char *directory[2];
-    if (!take_strings(&at, end, start->argument_count, strings->arguments) ||
-        !take_strings(&at, end, start->variable_count, strings->variables) ||
-        !take_strings(&at, end, 1, directory)) {
+    if (!parse_strings(&at, end, start->argument_count, strings->arguments) ||
+        !parse_strings(&at, end, start->variable_count, strings->variables) ||
+        !parse_strings(&at, end, 1, directory)) {
         return "its strings are not terminated";
     }
     strings->cleanup_ms = 0;
@@ -89,9 +89,9 @@ const char *request_check(void *message, size_t size, struct request_strings *st
         size_wanted = sizeof(struct warden_stop);
         identity = &((const struct warden_stop *)message)->identity;
         break;
-    case WARDEN_ASK_RUNNER:
-        size_wanted = sizeof(struct warden_ask_runner);
-        identity = &((const struct warden_ask_runner *)message)->identity;
+    case WARDEN_RUNNER_REQUEST:
+        size_wanted = sizeof(struct warden_runner_request);
+        identity = &((const struct warden_runner_request *)message)->identity;
         break;
     case WARDEN_FORGET:
         size_wanted = sizeof(struct warden_forget);
@@ -111,8 +111,8 @@ const char *request_check(void *message, size_t size, struct request_strings *st
         int32_t number = ((const struct warden_signal *)message)->signal;
         if (number < 1 || number > SIGNAL_MAX) return "its signal is not one";
     }
-    if (header->kind == WARDEN_ASK_RUNNER) {
-        uint32_t request = ((const struct warden_ask_runner *)message)->request;
+    if (header->kind == WARDEN_RUNNER_REQUEST) {
+        uint32_t request = ((const struct warden_runner_request *)message)->request;
         if (request != RUNNER_READY && request != RUNNER_RELOAD) return "its request is not one";
     }
     if (header->kind == WARDEN_STOP) {

@@ -126,7 +126,7 @@ struct pipes {
 };
 
 /* So that the child, whoever it runs as, can open /dev/stdout and /dev/stderr. */
-static bool give_output(const struct pipes *pipes, const struct warden_start *start)
+static bool chown_output(const struct pipes *pipes, const struct warden_start *start)
 {
     return !start->set_user || (fchown(pipes->output[1], start->uid, start->gid) == 0 &&
                                 fchown(pipes->error[1], start->uid, start->gid) == 0);
@@ -145,7 +145,7 @@ static bool open_pipes(struct pipes *pipes, struct process *process,
         return false;
     }
     *step = WARDEN_STEP_USER;
-    if (!give_output(pipes, start)) return false;
+    if (!chown_output(pipes, start)) return false;
     if (!cgroup_is_weak()) {
         *step = WARDEN_STEP_CGROUP;
         pipes->cgroup = cgroup_make(process);
@@ -273,6 +273,6 @@ void start_on_outcome(struct process *process, bool dead)
     process->exec_done = true;
     process_enter(process, PROCESS_RUNNING);
     log_about(LOG_LEVEL_INFO, &process->identity, "started, pid %d", process->pid);
-    link_tell(process, NEWS_STARTED);
-    if (process->notify >= 0) link_tell(process, NEWS_NOTIFY);
+    link_notify(process, UNSENT_STARTED);
+    if (process->notify >= 0) link_notify(process, UNSENT_NOTIFY);
 }

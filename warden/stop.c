@@ -26,7 +26,7 @@ static bool has_runner(const struct process *process)
     return process->is_runner && process->state < PROCESS_EXITED;
 }
 
-static void ask_runner(const struct process *process, enum runner_request request, int value)
+static void send_to_runner(const struct process *process, enum runner_request request, int value)
 {
     if (sigqueue(process->pid, SIGRTMIN + (int)request, (union sigval){.sival_int = value}) != 0)
         log_warning("%s: ask its runner: %s", process->identity.name, log_why(errno));
@@ -41,42 +41,42 @@ static bool has_no_time_to_scan(const struct process *process)
 
 /* While the main process lives, spares what it started after the stop signal: that may be saving
  * its work. */
-static void ask_rest(struct process *process)
+static void signal_rest(struct process *process)
 {
-    uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->end->asked_ms;
-    process->rest_asked = true;
+    uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->end->stop_ms;
+    process->rest_signalled = true;
     if (has_runner(process)) {
-        ask_runner(process, RUNNER_LAST_CALL, 0);
+        send_to_runner(process, RUNNER_LAST_CALL, 0);
         return;
     }
     if (has_no_time_to_scan(process)) {
-        kill(-process->pid, process->end->asked);
+        kill(-process->pid, process->end->sent_signal);
         kill(-process->pid, SIGCONT);
         return;
     }
-    members_signal(process, process->end->asked, before_ms);
+    members_signal(process, process->end->sent_signal, before_ms);
     members_signal(process, SIGCONT, before_ms);
 }
 
 static uint64_t last_call_ms(const struct process *process)
 {
-    uint64_t half_ms = (process->end->kill_ms - process->end->asked_ms) / 2;
+    uint64_t half_ms = (process->end->kill_ms - process->end->stop_ms) / 2;
     return process->end->kill_ms - (half_ms < LAST_CALL_MS ? half_ms : LAST_CALL_MS);
 }
 
 void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t kill_ms)
 {
     warden_assert(process_is_live(process) && number > 0);
-    if (process->end->asked == 0) process->end->kill_ms = NEVER_MS;
-    if (process->end->asked != number) {
-        process->end->asked = number;
-        process->end->asked_ms = now_ms;
-        process->end->asked_last_pid = members_last_pid();
-        process->rest_asked = false;
-        if (has_runner(process)) ask_runner(process, RUNNER_STOP, number);
+    if (process->end->sent_signal == 0) process->end->kill_ms = NEVER_MS;
+    if (process->end->sent_signal != number) {
+        process->end->sent_signal = number;
+        process->end->stop_ms = now_ms;
+        process->end->stop_last_pid = members_last_pid();
+        process->rest_signalled = false;
+        if (has_runner(process)) send_to_runner(process, RUNNER_STOP, number);
         else send_signal(process, number);
         send_signal(process, SIGCONT); /* a stopped process cannot handle the signal */
-        if (process->state == PROCESS_EXITED) ask_rest(process);
+        if (process->state == PROCESS_EXITED) signal_rest(process);
     }
     if (kill_ms < process->end->kill_ms) process->end->kill_ms = kill_ms;
     if (process->end->kill_ms != NEVER_MS) loop_wake_at(last_call_ms(process));
@@ -111,8 +111,8 @@ void stop_rest(struct process *process)
     if (process->end->left > 0)
         log_info("%s: has left %u: %s", process->identity.name, process->end->left,
                  process->end->left_names);
-    if (process->end->asked != 0) {
-        if (!process->rest_asked) ask_rest(process);
+    if (process->end->sent_signal != 0) {
+        if (!process->rest_signalled) signal_rest(process);
         return;
     }
     stop_within(process, warden_rest_ms(process->shutdown_ms, process->end->code));
@@ -138,7 +138,7 @@ void stop_child(const struct warden_stop *message)
         message->kill_after_ms < 0 ? NEVER_MS : now_ms + (uint64_t)message->kill_after_ms;
     if (process == NULL) return;
     if (message->extend != 0) {
-        if (process->end->asked != 0 && kill_ms > process->end->kill_ms)
+        if (process->end->sent_signal != 0 && kill_ms > process->end->kill_ms)
             process->end->kill_ms = kill_ms;
         return;
     }
@@ -156,16 +156,16 @@ void stop_signal(const struct warden_signal *message)
 {
     struct process *process = find_live(&message->identity, "a signal");
     if (process == NULL) return;
-    if (has_runner(process)) ask_runner(process, RUNNER_SIGNAL, message->signal);
+    if (has_runner(process)) send_to_runner(process, RUNNER_SIGNAL, message->signal);
     else if (process->state < PROCESS_EXITED) send_signal(process, message->signal);
     else members_signal(process, message->signal, NEVER_MS); /* the main process is gone */
 }
 
-void stop_ask_runner(const struct warden_ask_runner *message)
+void stop_forward_runner_request(const struct warden_runner_request *message)
 {
     struct process *process = find_live(&message->identity, "a request to its runner");
     if (process != NULL && has_runner(process))
-        ask_runner(process, (enum runner_request)message->request, message->value);
+        send_to_runner(process, (enum runner_request)message->request, message->value);
 }
 
 void stop_all(void)
@@ -173,10 +173,10 @@ void stop_all(void)
     uint64_t now_ms = clock_boot_ms();
     TABLE_EACH (process) {
         if (!process_is_live(process) || process->kill_sent) continue;
-        if (process->end->asked != 0) {
+        if (process->end->sent_signal != 0) {
             /* Bound an unlimited stop: there may be no agent left to do so. */
             if (process->end->kill_ms != NEVER_MS) continue;
-            stop_begin(process, process->end->asked, now_ms, now_ms + LEAVE_MAX_MS);
+            stop_begin(process, process->end->sent_signal, now_ms, now_ms + LEAVE_MAX_MS);
             continue;
         }
         process->stopping = true;
@@ -199,15 +199,15 @@ static void on_limit(struct process *process, uint64_t now_ms)
 {
     uint64_t cleaned_ms = process->end->kill_ms + process->cleanup_ms;
     if (has_runner(process) && now_ms >= process->end->kill_ms && now_ms < cleaned_ms) {
-        if (!process->end->late) ask_runner(process, RUNNER_KILL, 0);
+        if (!process->end->late) send_to_runner(process, RUNNER_KILL, 0);
         process->end->late = true;
         loop_wake_at(cleaned_ms);
     } else if (now_ms >= process->end->kill_ms) {
         kill_late(process);
-    } else if (!process->rest_asked && now_ms < last_call_ms(process)) {
+    } else if (!process->rest_signalled && now_ms < last_call_ms(process)) {
         loop_wake_at(last_call_ms(process));
     } else {
-        if (!process->rest_asked) ask_rest(process);
+        if (!process->rest_signalled) signal_rest(process);
         loop_wake_at(process->end->kill_ms);
     }
 }
@@ -218,7 +218,7 @@ void stop_on_tick(uint64_t now_ms)
         if (!process_is_live(process)) continue;
         if (process->ends_with_lease) fence_enforce(process, now_ms);
         if (process->kill_sent) continue;
-        if (process->end->asked != 0 && process->end->kill_ms != NEVER_MS)
+        if (process->end->sent_signal != 0 && process->end->kill_ms != NEVER_MS)
             on_limit(process, now_ms);
     }
     fence_on_tick(now_ms);

@@ -12,7 +12,7 @@ void stop_child(const struct warden_stop *message);
  * `shutdown_ms`; less after a crash. */
 void stop_rest(struct process *process);
 void stop_signal(const struct warden_signal *message);
-void stop_ask_runner(const struct warden_ask_runner *message);
+void stop_forward_runner_request(const struct warden_runner_request *message);
 /* Asks all that have not been asked yet to end, by their own signals and within their own
  * times. */
 void stop_all(void);

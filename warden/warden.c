@@ -132,7 +132,7 @@ static void leave_without_agent(void)
 }
 
 /* Not SIGTERM: it would merge with one that was sent to the agent alone and is still pending. */
-static void tell_agent_to_leave(void)
+static void signal_agent_to_leave(void)
 {
     worker_signal(SIGINT);
 }
@@ -186,7 +186,7 @@ static void on_message(void *message, size_t size)
         warden.agent_agreed = true;
         leave("the agent says so");
     } else if (kind == WARDEN_SERVING && warden.leaving) {
-        tell_agent_to_leave();
+        signal_agent_to_leave();
     } else if (kind == WARDEN_SERVING) {
         warden.may_retry = true;
         brood_notify("READY=1");
@@ -257,7 +257,7 @@ static void on_signals(void)
                      signals[i].ssi_signo == SIGHUP ? "SIGHUP" : "SIGUSR1");
             worker_signal(SIGKILL); /* the agent is built to survive a crash */
         } else {
-            tell_agent_to_leave(); /* not the one that leave may start: it has no handler yet */
+            signal_agent_to_leave(); /* not the one that leave may start: it has no handler yet */
             leave(signals[i].ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
         }
     }

@@ -14,7 +14,7 @@
 enum pool { POOL_DISK, POOL_BLOBS, POOL_URLS, POOLS };
 #define THREADS 8 /* of each, at most */
 
-enum job_kind { JOB_LOOK, JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
+enum job_kind { JOB_STAT, JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
 
 struct job {
     struct artifact_cache *cache;
@@ -102,7 +102,7 @@ static void run(void *data)
     if (cache->closing) return;
     g_autofree char *path = g_build_filename(cache->path, job->folder, NULL);
     switch (job->kind) {
-    case JOB_LOOK: job->present = access(path, F_OK) == 0; break;
+    case JOB_STAT: job->present = access(path, F_OK) == 0; break;
     case JOB_FETCH:
         job->present = artifacts_install(job->order, path, cache->options.unpacker, &job->cancelled,
                                          &job->error);
@@ -176,9 +176,9 @@ static void enqueue(struct artifact_cache *cache, const char *folder, struct art
     g_queue_push_tail(&wait->job->waits, wait);
 }
 
-static void look(struct artifact_cache *cache, const char *folder)
+static void begin_stat(struct artifact_cache *cache, const char *folder)
 {
-    if (!g_hash_table_contains(cache->jobs, folder)) job_begin(cache, JOB_LOOK, folder, NULL);
+    if (!g_hash_table_contains(cache->jobs, folder)) job_begin(cache, JOB_STAT, folder, NULL);
 }
 
 struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
@@ -189,7 +189,7 @@ struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
         artifacts_folder((Brood__Artifact **)order->artifacts->pdata, order->artifacts->len);
     struct artifact_wait *wait = g_new(struct artifact_wait, 1);
     *wait = (struct artifact_wait){.order = order, .done = done, .data = data};
-    look(cache, folder); /* what is there must not wait behind downloads */
+    begin_stat(cache, folder); /* what is there must not wait behind downloads */
     enqueue(cache, folder, wait);
     return wait;
 }
@@ -206,7 +206,7 @@ void artifact_wait_cancel(struct artifact_wait *wait)
 
 bool artifact_cache_has(struct artifact_cache *cache, const char *folder)
 {
-    look(cache, folder);
+    begin_stat(cache, folder);
     return g_hash_table_contains(cache->present, folder);
 }
 
@@ -255,7 +255,7 @@ static void job_finish(void *data, bool abandoned)
     if (job->present) g_hash_table_add(cache->present, g_strdup(job->folder));
     else g_hash_table_remove(cache->present, job->folder);
     if (job->kind == JOB_MEASURE) remove_oldest(cache);
-    else if (job->error == NULL && job->kind != JOB_LOOK)
+    else if (job->error == NULL && job->kind != JOB_STAT)
         g_message("artifacts %s folder=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
                   job->folder);
     else if (job->error != NULL && !job->cancelled)

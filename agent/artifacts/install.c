@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #define RESERVE_BYTES (UINT64_C(64) << 20) /* at most a quarter of the disk */
-#define LOOK_MS 100
+#define POLL_MS 100
 
 struct install {
     const struct artifact_order *order;
@@ -70,16 +70,17 @@ static bool await_unpacker(const struct install *install, pid_t pid, int output,
     uint64_t deadline_ms = clock_boot_ms() + LIMIT_FETCH_MS;
     struct pollfd closed = {.fd = output}; /* POLLHUP needs no asking */
     int status = -1;
-    while (poll(&closed, 1, LOOK_MS) <= 0 && !*install->cancelled &&
+    while (poll(&closed, 1, POLL_MS) <= 0 && !*install->cancelled &&
            clock_boot_ms() < deadline_ms) {}
     kill(pid, SIGKILL); /* a process that is exiting keeps its status */
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {}
     if (status == 0) return true;
-    char said[256] = "";
-    if (read(output, said, sizeof said - 1) <= 0)
-        g_snprintf(said, sizeof said, "brood-unpack ended with wait status %d", status);
+    char message[256] = "";
+    if (read(output, message, sizeof message - 1) <= 0)
+        g_snprintf(message, sizeof message, "brood-unpack ended with wait status %d", status);
     bool full = WIFEXITED(status) && WEXITSTATUS(status) == ENOSPC;
-    return error_set(error, full ? ERROR_NO_SPACE : ERROR_INVALID, "unpack: %s", g_strchomp(said));
+    return error_set(error, full ? ERROR_NO_SPACE : ERROR_INVALID, "unpack: %s",
+                     g_strchomp(message));
 }
 
 static bool unpack(const struct install *install, const Brood__Artifact *artifact, const char *file,
@@ -115,12 +116,12 @@ static bool place_file(const struct install *install, const Brood__Artifact *art
            fail_errno(error, "make", target);
 }
 
-static bool for_each(const struct install *install, step *take, GError **error)
+static bool for_each(const struct install *install, step *run_step, GError **error)
 {
     for (guint i = 0; i < install->order->artifacts->len; i++) {
         const Brood__Artifact *artifact = install->order->artifacts->pdata[i];
         g_autofree char *file = g_strdup_printf("%s/%u", install->part, i);
-        if (take(install, artifact, file, error)) continue;
+        if (run_step(install, artifact, file, error)) continue;
         g_autofree char *source = artifact_describe(artifact);
         g_prefix_error(error, "%s: ", source);
         return false;
@@ -142,8 +143,8 @@ static bool fill(const struct install *install, GError **error)
     const char *root = install->root;
     return folder_remove(root, error) && make_folder(root, 0755, error) &&
            for_each(install, fetch, error) && for_each(install, unpack, error) &&
-           tree_adopt(root, error) && for_each(install, place_file, error) &&
-           tree_adopt(root, error) && tree_sync(root, error);
+           tree_sanitize(root, error) && for_each(install, place_file, error) &&
+           tree_sanitize(root, error) && tree_sync(root, error);
 }
 
 bool artifacts_install(const struct artifact_order *order, const char *path, const char *unpacker,

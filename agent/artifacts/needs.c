@@ -20,7 +20,7 @@ struct need {
     uint64_t fetch_index; /* of its assignment */
     struct artifact_wait *wait;
     bool tried;
-    char *trouble;     /* of the last attempt */
+    char *error_text;  /* of the last attempt */
     uint64_t retry_ms; /* the wait after that */
 };
 
@@ -46,7 +46,7 @@ static void set_due(struct need *need, uint64_t due_ms)
 static void end_prefetch(struct need *need)
 {
     g_clear_pointer(&need->wait, artifact_wait_cancel);
-    g_clear_pointer(&need->trouble, g_free);
+    g_clear_pointer(&need->error_text, g_free);
     need->fetch_index = need->retry_ms = 0;
     need->tried = false;
     need->due_ms = NEVER;
@@ -82,15 +82,15 @@ static struct artifact_wait *fetch(struct artifact_needs *needs, Brood__Artifact
 static void on_prefetched(const GError *error, void *data)
 {
     struct need *need = data;
-    const char *trouble = error != NULL ? error->message : NULL;
-    bool is_news = !need->tried || g_strcmp0(trouble, need->trouble) != 0;
+    const char *error_text = error != NULL ? error->message : NULL;
+    bool changed = !need->tried || g_strcmp0(error_text, need->error_text) != 0;
     need->wait = NULL;
     need->tried = true;
-    g_free(need->trouble);
-    need->trouble = g_strdup(trouble);
+    g_free(need->error_text);
+    need->error_text = g_strdup(error_text);
     need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
     if (error != NULL) set_due(need, clock_boot_ms() + need->retry_ms);
-    if (is_news) need->needs->hooks.prefetched(need->name, need->needs->hooks.data);
+    if (changed) need->needs->hooks.prefetched(need->name, need->needs->hooks.data);
 }
 
 /* Returns whether the need is over. */
@@ -203,7 +203,7 @@ void artifact_needs_show(const struct artifact_needs *needs, Brood__ChildStatus 
     const struct need *need = need_of(needs, status->name);
     if (need == NULL || !need->tried) return;
     MESSAGE_SET(status, fetched, need->fetch_index);
-    status->fetch_trouble = need->trouble;
+    status->fetch_trouble = need->error_text;
 }
 
 struct artifact_needs *artifact_needs_open(uv_loop_t *loop, const struct agent_options *options,

@@ -39,7 +39,7 @@ static int refuse(const char *path, const char *why)
     return 1;
 }
 
-static int adopt_one(const char *path, const struct stat *status, int kind, struct FTW *place)
+static int sanitize_one(const char *path, const struct stat *status, int kind, struct FTW *place)
 {
     if (kind == FTW_DNR || kind == FTW_NS) return refuse(path, "cannot be read");
     if (status->st_uid != geteuid() && lchown(path, geteuid(), getegid()) != 0)
@@ -56,9 +56,9 @@ static int adopt_one(const char *path, const struct stat *status, int kind, stru
     return good ? 0 : failed("set the mode of", path);
 }
 
-bool tree_adopt(const char *root, GError **error)
+bool tree_sanitize(const char *root, GError **error)
 {
-    return walk(root, adopt_one, error);
+    return walk(root, sanitize_one, error);
 }
 
 static int begin_sync(const char *path, const struct stat *status, int kind, struct FTW *place)

@@ -8,7 +8,7 @@
 
 /* Takes over what brood-unpack has left: all becomes this user's, with mode 0755 or 0644. Fails
  * with ERROR_INVALID for a special file, or a link that leads out of `root`. */
-bool tree_adopt(const char *root, GError **error);
+bool tree_sanitize(const char *root, GError **error);
 /* Makes all of it durable. */
 bool tree_sync(const char *root, GError **error);
 /* The room that it takes on the disk, as far as it can be read. */

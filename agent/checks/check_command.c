@@ -36,7 +36,7 @@ struct check_command {
     bool over;
     char *program, *cgroup; /* its own; NULL: there are none */
     struct last_words words;
-    void (*answered)(bool good, const char *why, void *data);
+    void (*done)(bool good, const char *why, void *data);
     void *data;
 };
 
@@ -119,10 +119,10 @@ static void finish(struct check_command *command, bool good, const char *how)
     g_autofree char *why = g_strdup_printf("command '%.64s' %s%s%s", command->program, how,
                                            words != NULL ? ": " : "", words != NULL ? words : "");
     close_handles(command);
-    command->answered(good, good ? "" : why, command->data);
+    command->done(good, good ? "" : why, command->data);
 }
 
-static void judge(struct check_command *command, int status)
+static void report_exit(struct check_command *command, int status)
 {
     g_autofree char *how = NULL;
     bool late = command->stage == KILLED;
@@ -153,7 +153,7 @@ static void on_ended(uv_poll_t *poll, int failed, int events)
     /* If it is not empty yet, the next check or the child's end removes it. */
     if (command->cgroup != NULL) rmdir(command->cgroup);
     for (unsigned i = 0; i < READS_MAX && read_output(command); i++) {}
-    judge(command, status);
+    report_exit(command, status);
 }
 
 static void on_limit(uv_timer_t *timer)
@@ -173,7 +173,7 @@ static void on_limit(uv_timer_t *timer)
     case KILLED:
         kill(command->pid, SIGKILL);
         reap_later(command);
-        judge(command, 0);
+        report_exit(command, 0);
         break;
     }
 }
@@ -182,18 +182,18 @@ static void on_limit(uv_timer_t *timer)
 
 /* The agent has threads, so only async-signal-safe calls are allowed here. */
 
-static void say(const char *text)
+static void print_error(const char *text)
 {
     ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
     (void)ignored; /* there is nowhere to report it */
 }
 
-static _Noreturn void give_up(const char *what)
+static _Noreturn void exit_with_error(const char *what)
 {
     const char *why = strerrordesc_np(errno);
-    say(what);
-    say(": ");
-    say(why != NULL ? why : "unknown error");
+    print_error(what);
+    print_error(": ");
+    print_error(why != NULL ? why : "unknown error");
     _exit(EXIT_NOT_RUN);
 }
 
@@ -208,10 +208,11 @@ static void set_descriptors(int output)
 
 static void enter_cgroup(const char *cgroup)
 {
-    if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) give_up("its cgroup cannot be made");
+    if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) exit_with_error("its cgroup cannot be made");
     int directory = open(cgroup, O_RDONLY | O_DIRECTORY);
     int processes = openat(directory, "cgroup.procs", O_WRONLY);
-    if (processes < 0 || write(processes, "0", 1) != 1) give_up("its cgroup cannot be entered");
+    if (processes < 0 || write(processes, "0", 1) != 1)
+        exit_with_error("its cgroup cannot be entered");
     close(processes);
     close(directory);
 }
@@ -227,12 +228,12 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
     enum warden_step step;
     /* Otherwise that user could not open /dev/stderr. */
     if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
-        give_up("its output cannot be had");
+        exit_with_error("its output cannot be had");
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL); /* exec would keep those that the agent ignores */
-    if (!spawn_become(start, directory, parent, &step)) give_up(steps[step]);
+    if (!spawn_become(start, directory, parent, &step)) exit_with_error(steps[step]);
     spawn_exec(order->arguments, order->variables);
-    give_up("it cannot be run");
+    exit_with_error("it cannot be run");
 }
 
 /* ---------------------------------------------------------------- starting */
@@ -289,7 +290,7 @@ static bool start(struct check_command *command, const struct launch_order *orde
 struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
                                           const char *program, const char *cgroup,
                                           uint64_t limit_ms,
-                                          void (*answered)(bool good, const char *why, void *data),
+                                          void (*done)(bool good, const char *why, void *data),
                                           void *data)
 {
     struct check_command *command = g_new0(struct check_command, 1);
@@ -297,7 +298,7 @@ struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_o
     command->program = g_strdup(program);
     command->cgroup = cgroup != NULL ? g_build_filename(cgroup, OWN_CGROUP, NULL) : NULL;
     command->limit_ms = limit_ms;
-    command->answered = answered;
+    command->done = done;
     command->data = data;
     command->pidfd = command->output_fd = -1;
     uv_timer_init(loop, &command->limit);

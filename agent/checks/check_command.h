@@ -11,14 +11,14 @@
 struct check_command;
 /* `order` is borrowed for the call; `program` names the command in `why`. `cgroup` is the directory
  * of the child's cgroup. On a node without cgroups it is NULL, and `order` must start a runner.
- * `answered` is called once, from the loop, soon after `limit_ms` at the latest; `why` is "" when
+ * `done` is called once, from the loop, soon after `limit_ms` at the latest; `why` is "" when
  * it exited with 0, and else ends with the last line that it wrote. */
 struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
                                           const char *program, const char *cgroup,
                                           uint64_t limit_ms,
-                                          void (*answered)(bool good, const char *why, void *data),
+                                          void (*done)(bool good, const char *why, void *data),
                                           void *data);
-/* Kills it; `answered` is not called any more. NULL is taken. */
+/* Kills it; `done` is not called any more. NULL is taken. */
 void check_command_cancel(struct check_command *command);
 
 #endif

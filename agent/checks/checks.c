@@ -277,8 +277,8 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
         feed(checks, &identity,
              (struct supervisor_event){.kind = EVENT_UNREADY, .text = decision->reason});
         break;
-    case CHECK_TELL:
-        g_strlcpy(text, subject->policy.told, sizeof text);
+    case CHECK_REPORT:
+        g_strlcpy(text, subject->policy.reported, sizeof text);
         feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STATUS_TEXT, .text = text});
         break;
     }
@@ -318,7 +318,7 @@ static void mask_secrets(const struct subject *subject, char *text)
     if (assignment != NULL) secret_mask_text(assignment->spec, text);
 }
 
-static void on_answered(bool good, const char *why, void *data)
+static void on_probe_done(bool good, const char *why, void *data)
 {
     struct subject *subject = data;
     subject->probe = NULL;
@@ -326,11 +326,12 @@ static void on_answered(bool good, const char *why, void *data)
     subject->owns_port = good;
     g_autofree char *shown = g_strdup(why);
     mask_secrets(subject, shown);
-    struct check_decision decision = check_answered(&subject->policy, good, shown, clock_boot_ms());
+    struct check_decision decision =
+        check_probe_done(&subject->policy, good, shown, clock_boot_ms());
     apply_decision(subject, &decision);
 }
 
-static void on_notice(const struct notify_message *message, void *data)
+static void on_notification(const struct notify_message *message, void *data)
 {
     struct subject *subject = data;
     if (message->extend_ms > 0 && subject->policy.phase == CHECK_QUIET) {
@@ -341,7 +342,7 @@ static void on_notice(const struct notify_message *message, void *data)
     }
     struct notify_message shown = *message;
     mask_secrets(subject, shown.text);
-    struct check_decision decision = check_noticed(&subject->policy, &shown, clock_boot_ms());
+    struct check_decision decision = check_notified(&subject->policy, &shown, clock_boot_ms());
     apply_decision(subject, &decision);
 }
 
@@ -407,13 +408,13 @@ static void run_command(const struct launch_order *order, const char *failure, v
     if (order == NULL) {
         g_autofree char *why = g_strdup(failure);
         forget_order(subject); /* the next check tries again */
-        on_answered(false, why, subject);
+        on_probe_done(false, why, subject);
         return;
     }
     g_autofree char *cgroup = process_owner_cgroup(&subject->process_owner);
     subject->command =
         check_command_begin(subject->checks->loop, order, subject->order->program, cgroup,
-                            subject->policy.probe_limit_ms, on_answered, subject);
+                            subject->policy.probe_limit_ms, on_probe_done, subject);
 }
 
 static void begin_command(struct subject *subject, const struct supervisor_watched *watched,
@@ -448,7 +449,7 @@ static void begin_probe(struct subject *subject)
         return;
     }
     const char *path = readiness ? ready->path : health->path;
-    struct probe_question question = {
+    struct probe_options options = {
         .address = checks->address,
         .port = port_of(&watched, readiness ? ready->port : health->port),
         .path = subject->policy.means == CHECK_HTTP ? path : NULL,
@@ -457,7 +458,7 @@ static void begin_probe(struct subject *subject)
         .owners = checks->owners,
         .limit_ms = subject->policy.probe_limit_ms,
     };
-    subject->probe = probe_begin(checks->loop, &question, on_answered, subject);
+    subject->probe = probe_begin(checks->loop, &options, on_probe_done, subject);
 }
 
 /* ---------------------------------------------------------------- who is looked after */
@@ -487,7 +488,7 @@ static enum check_phase phase_of(enum supervisor_watch watch)
     return CHECK_QUIET;
 }
 
-void child_checks_look(struct child_checks *checks, const char *name)
+void child_checks_update(struct child_checks *checks, const char *name)
 {
     struct supervisor_watched watched = checks->hooks.watched(name, checks->hooks.data);
     struct subject *subject = g_hash_table_lookup(checks->subjects, name);
@@ -520,7 +521,7 @@ void child_checks_attach(struct child_checks *checks, const struct warden_identi
         return;
     }
     struct process_owner process_owner = process_owner_of(subject, &watched);
-    subject->notify = notify_open(checks->loop, socket, &process_owner, on_notice, subject);
+    subject->notify = notify_open(checks->loop, socket, &process_owner, on_notification, subject);
     if (subject->notify != NULL && watched.status->runner != NULL)
         notify_expect_runner(subject->notify, on_report);
 }

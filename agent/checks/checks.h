@@ -26,7 +26,7 @@ void child_checks_set_address(struct child_checks *checks, const char *address);
 /* Where the children's cgroups are; NULL: there are none. */
 void child_checks_set_cgroup(struct child_checks *checks, const char *path);
 /* EFFECT_CHECK: what is to be checked of this child has changed. */
-void child_checks_look(struct child_checks *checks, const char *name);
+void child_checks_update(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define ANSWER_BYTES 32768
+#define RESPONSE_BYTES 32768
 
 struct socket {
     struct in6_addr address; /* of IPv4: ::ffff:127.0.0.1 */
@@ -23,7 +23,7 @@ static struct in6_addr map_ip4(const void *address)
     return mapped;
 }
 
-static bool ask(int diag, int family, unsigned port)
+static bool send_request(int diag, int family, unsigned port)
 {
     struct {
         struct nlmsghdr header;
@@ -41,9 +41,9 @@ static bool ask(int diag, int family, unsigned port)
 }
 
 /* False after the last part of the answer. */
-static bool take_answer(int diag, GArray *sockets)
+static bool read_response(int diag, GArray *sockets)
 {
-    _Alignas(struct nlmsghdr) char bytes[ANSWER_BYTES];
+    _Alignas(struct nlmsghdr) char bytes[RESPONSE_BYTES];
     ssize_t got = recv(diag, bytes, sizeof bytes, 0);
     size_t left = got > 0 ? (size_t)got : 0;
     for (struct nlmsghdr *header = (struct nlmsghdr *)bytes; NLMSG_OK(header, left);
@@ -66,9 +66,9 @@ static GArray *find_sockets(unsigned port)
     GArray *sockets = g_array_new(FALSE, FALSE, sizeof(struct socket));
     int diag = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
     for (size_t i = 0; diag >= 0 && i < G_N_ELEMENTS(families); i++) {
-        bool more = ask(diag, families[i], port);
+        bool more = send_request(diag, families[i], port);
         while (more)
-            more = take_answer(diag, sockets);
+            more = read_response(diag, sockets);
     }
     if (diag >= 0) close(diag);
     return sockets;

@@ -13,7 +13,7 @@ struct notify {
     int socket;
     struct process_owner process_owner;
     bool closing, has_warned;
-    void (*on_notice)(const struct notify_message *message, void *data);
+    void (*on_notification)(const struct notify_message *message, void *data);
     void (*on_report)(const Brood__RunnerReport *report, void *data); /* NULL: no runner */
     void *data;
 };
@@ -64,7 +64,7 @@ static bool receive_one(struct notify *notify)
     } else if (process_owner_has(&notify->process_owner, sender)) {
         struct notify_message message;
         notify_message_parse(&message, bytes, (size_t)size);
-        notify->on_notice(&message, notify->data);
+        notify->on_notification(&message, notify->data);
     } else if (!notify->has_warned) {
         notify->has_warned = true;
         g_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
@@ -98,14 +98,14 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     notify_drain(notify);
 }
 
-struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
-                           void (*on_notice)(const struct notify_message *message, void *data),
-                           void *data)
+struct notify *
+notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
+            void (*on_notification)(const struct notify_message *message, void *data), void *data)
 {
     struct notify *notify = g_new0(struct notify, 1);
     notify->socket = socket;
     notify->process_owner = *process_owner;
-    notify->on_notice = on_notice;
+    notify->on_notification = on_notification;
     notify->data = data;
     notify->poll.data = notify;
     int status = uv_poll_init(loop, &notify->poll, socket);

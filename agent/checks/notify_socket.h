@@ -11,10 +11,10 @@
 
 struct notify;
 /* Takes ownership of `socket`, also on failure (NULL). Copies `process_owner` but borrows its
- * strings. `on_notice` may call notify_close. */
-struct notify *notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
-                           void (*on_notice)(const struct notify_message *message, void *data),
-                           void *data);
+ * strings. `on_notification` may call notify_close. */
+struct notify *
+notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
+            void (*on_notification)(const struct notify_message *message, void *data), void *data);
 /* The owner's main process is a runner: what that sends is a report, borrowed for the call. */
 void notify_expect_runner(struct notify *notify,
                           void (*on_report)(const Brood__RunnerReport *report, void *data));

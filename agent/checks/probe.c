@@ -19,18 +19,18 @@ struct probe {
     char *address;
     uint64_t limit_ms, end_ms;
     char *path, *request;
-    struct http_answer answer;
+    struct http_response response;
     unsigned status;       /* 0: not known yet */
     size_t size;           /* of all that has come */
     int refusal;           /* of the first address */
     unsigned long foreign; /* the socket of another program that took the connection; 0: none did */
     bool connected, in_grace;
-    bool told; /* `answered` was called, or is not to be; the rest may still be read */
-    bool over; /* the handles are being closed */
+    bool reported; /* `done` was called, or is not to be; the rest may still be read */
+    bool over;     /* the handles are being closed */
     bool checks_owner;
     struct process_owner child;
     struct port_owners *owners;
-    void (*answered)(bool good, const char *why, void *data);
+    void (*done)(bool good, const char *why, void *data);
     void *data;
 };
 
@@ -55,13 +55,13 @@ static void close_handles(struct probe *probe)
 void probe_cancel(struct probe *probe)
 {
     if (probe == NULL) return;
-    probe->told = true;
+    probe->reported = true;
     close_handles(probe);
 }
 
-static void tell(struct probe *probe, bool good, const char *format, ...)
+static void report(struct probe *probe, bool good, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-static void tell(struct probe *probe, bool good, const char *format, ...)
+static void report(struct probe *probe, bool good, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -70,8 +70,8 @@ static void tell(struct probe *probe, bool good, const char *format, ...)
     g_autofree char *why = NULL;
     if (probe->path != NULL) why = g_strdup_printf("GET :%u%s: %s", probe->port, probe->path, how);
     else why = g_strdup_printf("port %u: %s", probe->port, how);
-    probe->told = true;
-    probe->answered(good, good ? "" : why, probe->data);
+    probe->reported = true;
+    probe->done(good, good ? "" : why, probe->data);
 }
 
 static void on_limit(uv_timer_t *timer);
@@ -79,34 +79,34 @@ static void on_limit(uv_timer_t *timer);
 static void fail(struct probe *probe, const char *how)
 {
     close_handles(probe);
-    if (!probe->told) tell(probe, false, "%s", how);
+    if (!probe->reported) report(probe, false, "%s", how);
 }
 
 /* Reports the result once the status is known. The rest of the answer is discarded. */
-static void judge(struct probe *probe)
+static void report_status(struct probe *probe)
 {
-    g_autofree char *words = http_answer_words(&probe->answer);
+    g_autofree char *words = http_response_summary(&probe->response);
     bool good = probe->status >= 200 && probe->status < 400;
     uv_timer_start(&probe->limit, on_limit, REST_MS, 0);
-    tell(probe, good, "status %u%s%s", probe->status, words != NULL ? ": " : "",
-         words != NULL ? words : "");
+    report(probe, good, "status %u%s%s", probe->status, words != NULL ? ": " : "",
+           words != NULL ? words : "");
 }
 
 static void on_limit(uv_timer_t *timer)
 {
     struct probe *probe = timer->data;
     uint64_t more_ms = deadline_grace_ms(timer->loop, probe->end_ms, probe->limit_ms);
-    if (probe->told) {
+    if (probe->reported) {
         close_handles(probe);
     } else if (probe->status != 0) {
-        judge(probe);
+        report_status(probe);
     } else if (!probe->in_grace) {
         probe->in_grace = true;
         uv_timer_start(timer, on_limit, more_ms, 0);
     } else {
         close_handles(probe);
-        tell(probe, false, "no %s within %" G_GUINT64_FORMAT " ms",
-             probe->connected ? "answer" : "connection", probe->limit_ms);
+        report(probe, false, "no %s within %" G_GUINT64_FORMAT " ms",
+               probe->connected ? "answer" : "connection", probe->limit_ms);
     }
 }
 
@@ -118,18 +118,18 @@ static void on_allocate(uv_handle_t *handle, size_t size, uv_buf_t *buffer)
     *buffer = uv_buf_init(bytes, sizeof bytes);
 }
 
-static void take_answer(struct probe *probe, const char *bytes, size_t size)
+static void read_response(struct probe *probe, const char *bytes, size_t size)
 {
-    http_answer_add(&probe->answer, bytes, size);
+    http_response_add(&probe->response, bytes, size);
     if (probe->status == 0) {
-        if (!http_answer_has_status(&probe->answer, &probe->status)) return;
+        if (!http_response_has_status(&probe->response, &probe->status)) return;
         if (probe->status == 0) {
             fail(probe, "its answer is not HTTP");
             return;
         }
         uv_timer_start(&probe->limit, on_limit, WORDS_MS, 0);
     }
-    if (probe->status < 400 || http_answer_is_full(&probe->answer)) judge(probe);
+    if (probe->status < 400 || http_response_is_full(&probe->response)) report_status(probe);
 }
 
 static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
@@ -137,12 +137,12 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
     struct probe *probe = stream->data;
     if (probe->over || size == 0) return;
     if (size < 0) {
-        if (!probe->told && probe->status != 0) judge(probe);
+        if (!probe->reported && probe->status != 0) report_status(probe);
         fail(probe, size == UV_EOF ? "it hung up" : uv_strerror((int)size));
         return;
     }
     probe->size += (size_t)size;
-    if (!probe->told) take_answer(probe, buffer->base, (size_t)size);
+    if (!probe->reported) read_response(probe, buffer->base, (size_t)size);
     else if (probe->size > REST_BYTES) close_handles(probe);
 }
 
@@ -165,7 +165,7 @@ static void on_attempt_closed(uv_handle_t *handle)
     }
 }
 
-static void ask(struct probe *probe)
+static void send_request(struct probe *probe)
 {
     uv_buf_t request = uv_buf_init(probe->request, (unsigned)strlen(probe->request));
     uv_stream_t *stream = (uv_stream_t *)&probe->tcp;
@@ -205,11 +205,11 @@ static void on_connected(uv_connect_t *connect, int failed)
     }
     probe->connected = true;
     if (probe->path != NULL) {
-        ask(probe);
+        send_request(probe);
         return;
     }
     close_handles(probe);
-    tell(probe, true, "well");
+    report(probe, true, "well");
 }
 
 /* False: there are no more. */
@@ -228,15 +228,15 @@ static bool address_of(const struct probe *probe, struct sockaddr_storage *addre
     }
 }
 
-static void give_up(struct probe *probe)
+static void report_no_connection(struct probe *probe)
 {
     close_handles(probe);
     if (probe->foreign == 0) {
-        tell(probe, false, "%s", uv_strerror(probe->refusal));
+        report(probe, false, "%s", uv_strerror(probe->refusal));
         return;
     }
     g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
-    tell(probe, false, "%s listens there, not this child", who);
+    report(probe, false, "%s listens there, not this child", who);
 }
 
 static void attempt(struct probe *probe)
@@ -245,7 +245,7 @@ static void attempt(struct probe *probe)
     uv_tcp_init(probe->limit.loop, &probe->tcp);
     probe->tcp.data = probe;
     if (!address_of(probe, &address)) {
-        give_up(probe);
+        report_no_connection(probe);
         return;
     }
     int failed = uv_tcp_connect(&probe->connect, &probe->tcp, (const struct sockaddr *)&address,
@@ -253,27 +253,27 @@ static void attempt(struct probe *probe)
     if (failed != 0) fail_attempt(probe, failed);
 }
 
-static char *request_of(const struct probe_question *question)
+static char *request_of(const struct probe_options *options)
 {
-    g_autofree char *local = g_strdup_printf("localhost:%u", question->port);
+    g_autofree char *local = g_strdup_printf("localhost:%u", options->port);
     return g_strdup_printf("GET %s HTTP/1.1\r\nHost: %s\r\n"
                            "User-Agent: brood\r\nAccept: */*\r\nConnection: close\r\n\r\n",
-                           question->path, question->host != NULL ? question->host : local);
+                           options->path, options->host != NULL ? options->host : local);
 }
 
-struct probe *probe_begin(uv_loop_t *loop, const struct probe_question *question,
-                          void (*answered)(bool good, const char *why, void *data), void *data)
+struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
+                          void (*done)(bool good, const char *why, void *data), void *data)
 {
     struct probe *probe = g_new0(struct probe, 1);
-    probe->port = question->port;
-    probe->limit_ms = question->limit_ms;
-    probe->address = g_strdup(question->address);
-    probe->path = g_strdup(question->path);
-    if (question->path != NULL) probe->request = request_of(question);
-    probe->checks_owner = question->child != NULL;
-    if (question->child != NULL) probe->child = *question->child;
-    probe->owners = question->owners;
-    probe->answered = answered;
+    probe->port = options->port;
+    probe->limit_ms = options->limit_ms;
+    probe->address = g_strdup(options->address);
+    probe->path = g_strdup(options->path);
+    if (options->path != NULL) probe->request = request_of(options);
+    probe->checks_owner = options->child != NULL;
+    if (options->child != NULL) probe->child = *options->child;
+    probe->owners = options->owners;
+    probe->done = done;
     probe->data = data;
     uv_timer_init(loop, &probe->limit);
     probe->open_handles = 2;

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-struct probe_question {
+struct probe_options {
     const char *address; /* the node's; skipped if NULL or not numeric */
     uint32_t port;
     const char *path; /* GET it and expect 2xx or 3xx; NULL: a connection is enough */
@@ -22,11 +22,11 @@ struct probe_question {
 };
 
 struct probe;
-/* `question` is copied. `answered` is called once, from the loop, within `limit_ms`; `why` is ""
+/* `options` is copied. `done` is called once, from the loop, within `limit_ms`; `why` is ""
  * when all is well. */
-struct probe *probe_begin(uv_loop_t *loop, const struct probe_question *question,
-                          void (*answered)(bool good, const char *why, void *data), void *data);
-/* `answered` is not called any more. Not for one that has answered. NULL is taken. */
+struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
+                          void (*done)(bool good, const char *why, void *data), void *data);
+/* `done` is not called any more. Not for one that has answered. NULL is taken. */
 void probe_cancel(struct probe *probe);
 
 #endif

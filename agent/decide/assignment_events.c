@@ -43,22 +43,22 @@ static bool is_usable(const Brood__Assignment *assignment)
 
 static void disown_what_is_missing(struct assignment_events *batch,
                                    const struct supervisor *supervisor,
-                                   const Brood__Assignments *answer)
+                                   const Brood__Assignments *response)
 {
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
-    for (size_t i = 0; i < answer->n_assignments; i++) {
-        Brood__Assignment *assignment = answer->assignments[i];
+    for (size_t i = 0; i < response->n_assignments; i++) {
+        Brood__Assignment *assignment = response->assignments[i];
         if (is_usable(assignment)) g_hash_table_insert(wanted, assignment->spec->name, assignment);
     }
     struct missing missing = {.batch = batch, .wanted = wanted};
     supervisor_each(supervisor, disown_missing, &missing);
 }
 
-static void add_wanted(struct assignment_events *batch, const Brood__Assignments *answer,
+static void add_wanted(struct assignment_events *batch, const Brood__Assignments *response,
                        Brood__Assignment__Want want)
 {
-    for (size_t i = 0; i < answer->n_assignments; i++) {
-        const Brood__Assignment *assignment = answer->assignments[i];
+    for (size_t i = 0; i < response->n_assignments; i++) {
+        const Brood__Assignment *assignment = response->assignments[i];
         if (!is_usable(assignment) || assignment->want != want) continue;
         struct supervisor_event event = {
             .kind = EVENT_WANT,
@@ -72,23 +72,23 @@ static void add_wanted(struct assignment_events *batch, const Brood__Assignments
 
 void assignment_events_from_assignments(struct assignment_events *batch,
                                         const struct supervisor *supervisor,
-                                        const Brood__Assignments *answer, bool whole)
+                                        const Brood__Assignments *response, bool whole)
 {
-    if (whole) disown_what_is_missing(batch, supervisor, answer);
-    add_wanted(batch, answer, BROOD__ASSIGNMENT__WANT__DOWN);
-    add_wanted(batch, answer, BROOD__ASSIGNMENT__WANT__UP);
+    if (whole) disown_what_is_missing(batch, supervisor, response);
+    add_wanted(batch, response, BROOD__ASSIGNMENT__WANT__DOWN);
+    add_wanted(batch, response, BROOD__ASSIGNMENT__WANT__UP);
 }
 
 void assignment_events_from_registration(struct assignment_events *batch,
-                                         const Brood__AgentRegistered *answer)
+                                         const Brood__AgentRegistered *response)
 {
-    for (size_t i = 0; i < answer->n_conflict; i++) {
+    for (size_t i = 0; i < response->n_conflict; i++) {
         struct supervisor_event event = {.kind = EVENT_CONFLICT,
-                                         .name = answer->conflict[i]->name,
-                                         .epoch = answer->conflict[i]->epoch};
+                                         .name = response->conflict[i]->name,
+                                         .epoch = response->conflict[i]->epoch};
         if (event.name != NULL) g_array_append_val(batch->events, event);
     }
-    for (size_t i = 0; i < answer->n_kill; i++)
-        if (answer->kill[i]->name != NULL)
-            add_disown(batch, answer->kill[i]->name, answer->kill[i]->epoch);
+    for (size_t i = 0; i < response->n_kill; i++)
+        if (response->kill[i]->name != NULL)
+            add_disown(batch, response->kill[i]->name, response->kill[i]->epoch);
 }

@@ -18,9 +18,9 @@ void assignment_events_close(struct assignment_events *batch);
  * with another epoch) is disowned. */
 void assignment_events_from_assignments(struct assignment_events *batch,
                                         const struct supervisor *supervisor,
-                                        const Brood__Assignments *answer, bool whole);
+                                        const Brood__Assignments *response, bool whole);
 /* Disowns the children that, by the answer to a registration, run elsewhere now. */
 void assignment_events_from_registration(struct assignment_events *batch,
-                                         const Brood__AgentRegistered *answer);
+                                         const Brood__AgentRegistered *response);
 
 #endif

@@ -21,7 +21,7 @@ static const struct check_decision nothing = {.verdict = CHECK_WAIT};
 
 struct details {
     enum check_means means;
-    uint64_t interval_ms, probe_limit_ms, patience_ms, start_period_ms;
+    uint64_t interval_ms, probe_limit_ms, timeout_ms, start_period_ms;
     uint32_t failures_max;
 };
 
@@ -29,10 +29,10 @@ static struct details readiness_of(const Brood__ChildSpec *spec)
 {
     struct details details = {.means = CHECK_NOTHING};
     if (spec->ready == NULL) return details;
-    details.patience_ms = (uint64_t)spec->ready->timeout_ms;
+    details.timeout_ms = (uint64_t)spec->ready->timeout_ms;
     details.probe_limit_ms = READINESS_PROBE_MS;
     switch (spec->ready->type) {
-    case BROOD__READY__TYPE__NOTIFY: details.means = CHECK_NOTICES; break;
+    case BROOD__READY__TYPE__NOTIFY: details.means = CHECK_NOTIFY; break;
     case BROOD__READY__TYPE__HTTP: details.means = CHECK_HTTP; break;
     case BROOD__READY__TYPE__TCP: details.means = CHECK_TCP; break;
     case BROOD__READY__TYPE__COMMAND:
@@ -59,8 +59,8 @@ static struct details health_of(const Brood__ChildSpec *spec)
     case BROOD__HEALTH__TYPE__TCP: details.means = CHECK_TCP; break;
     case BROOD__HEALTH__TYPE__EXEC: details.means = CHECK_COMMAND; break;
     case BROOD__HEALTH__TYPE__NOTIFY:
-        details.means = CHECK_NOTICES;
-        details.patience_ms = details.interval_ms * details.failures_max;
+        details.means = CHECK_NOTIFY;
+        details.timeout_ms = details.interval_ms * details.failures_max;
         break;
     default: break;
     }
@@ -70,7 +70,7 @@ static struct details health_of(const Brood__ChildSpec *spec)
 uint64_t check_watchdog_usec(const Brood__ChildSpec *spec)
 {
     struct details details = health_of(spec);
-    return details.means == CHECK_NOTICES ? details.patience_ms * 1000 : 0;
+    return details.means == CHECK_NOTIFY ? details.timeout_ms * 1000 : 0;
 }
 
 static bool is_probed(const struct check *check)
@@ -81,7 +81,7 @@ static bool is_probed(const struct check *check)
 static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t now_ms)
 {
     if (check->means == CHECK_NOTHING) return;
-    check->limit_ms = MAX(started_ms + check->patience_ms, now_ms + 1);
+    check->limit_ms = MAX(started_ms + check->timeout_ms, now_ms + 1);
     /* A new agent must first read the notifications that queued up while there was none. */
     if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
     check->wait_ms = FIRST_WAIT_MS;
@@ -94,14 +94,14 @@ static void begin_health(struct check *check, uint64_t started_ms, uint64_t seed
     uint64_t half = check->interval_ms / 2;
     check->start_end_ms = started_ms + check->start_period_ms;
     if (is_probed(check)) check->next_ms = now_ms + half + (half > 0 ? seed % half : 0);
-    if (check->means == CHECK_NOTICES) check->limit_ms = now_ms + check->patience_ms;
+    if (check->means == CHECK_NOTIFY) check->limit_ms = now_ms + check->timeout_ms;
 }
 
-void check_open(struct check *check, const char *told)
+void check_open(struct check *check, const char *reported)
 {
     *check = (struct check){.next_ms = NEVER, .limit_ms = NEVER, .text_due_ms = NEVER};
-    g_strlcpy(check->told, told != NULL ? told : "", sizeof check->told);
-    g_strlcpy(check->text, check->told, sizeof check->text);
+    g_strlcpy(check->reported, reported != NULL ? reported : "", sizeof check->reported);
+    g_strlcpy(check->text, check->reported, sizeof check->text);
 }
 
 void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
@@ -112,7 +112,7 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
     if (phase == CHECK_HEALTH) details = health_of(spec);
     bool same = phase == check->phase && details.means == check->means &&
                 details.interval_ms == check->interval_ms &&
-                details.patience_ms == check->patience_ms &&
+                details.timeout_ms == check->timeout_ms &&
                 details.start_period_ms == check->start_period_ms;
     check->probe_limit_ms = details.probe_limit_ms;
     check->failures_max = details.failures_max;
@@ -120,7 +120,7 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
     check->phase = phase;
     check->means = details.means;
     check->interval_ms = details.interval_ms;
-    check->patience_ms = details.patience_ms;
+    check->timeout_ms = details.timeout_ms;
     check->start_period_ms = details.start_period_ms;
     check->next_ms = check->limit_ms = NEVER;
     check->failed = 0;
@@ -141,9 +141,9 @@ static struct check_decision fail_start(struct check *check)
 {
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
     const char *last = check->last[0] != '\0' ? check->last : "it has not answered";
-    if (check->means == CHECK_NOTICES) last = "no READY=1 came to its NOTIFY_SOCKET";
+    if (check->means == CHECK_NOTIFY) last = "no READY=1 came to its NOTIFY_SOCKET";
     g_snprintf(decision.reason, sizeof decision.reason, "not ready within %" PRIu64 " ms: %s",
-               check->patience_ms, last);
+               check->timeout_ms, last);
     return decision;
 }
 
@@ -169,7 +169,7 @@ static struct check_decision fail_watchdog(struct check *check, bool triggered)
                   sizeof decision.reason);
     } else {
         g_snprintf(decision.reason, sizeof decision.reason,
-                   "watchdog: no WATCHDOG=1 came for %" PRIu64 " ms", check->patience_ms);
+                   "watchdog: no WATCHDOG=1 came for %" PRIu64 " ms", check->timeout_ms);
     }
     return decision;
 }
@@ -179,12 +179,12 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
     if (check->text_due_ms <= now_ms) {
         check->text_due_ms = NEVER;
         check->text_paid_ms = MAX(check->text_paid_ms, now_ms) + CHECK_TEXT_STEP_MS;
-        g_strlcpy(check->told, check->text, sizeof check->told);
-        return (struct check_decision){.verdict = CHECK_TELL};
+        g_strlcpy(check->reported, check->text, sizeof check->reported);
+        return (struct check_decision){.verdict = CHECK_REPORT};
     }
     if (check->limit_ms <= now_ms && now_ms - check->limit_ms >= LATE_MS) {
         bool watchdog = check->phase == CHECK_HEALTH;
-        check->limit_ms = now_ms + (watchdog ? check->patience_ms : GRACE_MS);
+        check->limit_ms = now_ms + (watchdog ? check->timeout_ms : GRACE_MS);
     }
     if (check->limit_ms <= now_ms)
         return check->phase == CHECK_READINESS ? fail_start(check) : fail_watchdog(check, false);
@@ -205,8 +205,8 @@ static struct check_decision explain(struct check *check, uint64_t now_ms)
     return decision;
 }
 
-struct check_decision check_answered(struct check *check, bool good, const char *why,
-                                     uint64_t now_ms)
+struct check_decision check_probe_done(struct check *check, bool good, const char *why,
+                                       uint64_t now_ms)
 {
     if (check->phase == CHECK_QUIET || !is_probed(check)) return nothing;
     if (good && check->phase == CHECK_READINESS) {
@@ -236,19 +236,19 @@ static void note_text(struct check *check, const char *text, uint64_t now_ms)
     g_strlcpy(check->text, text, sizeof check->text);
     const uint64_t burst_ms = (uint64_t)(CHECK_TEXT_BURST - 1) * CHECK_TEXT_STEP_MS;
     uint64_t allowed_ms = check->text_paid_ms > burst_ms ? check->text_paid_ms - burst_ms : 0;
-    bool is_new = strcmp(check->text, check->told) != 0;
+    bool is_new = strcmp(check->text, check->reported) != 0;
     check->text_due_ms = is_new ? MAX(now_ms, allowed_ms) : NEVER;
 }
 
-struct check_decision check_noticed(struct check *check, const struct notify_message *message,
-                                    uint64_t now_ms)
+struct check_decision check_notified(struct check *check, const struct notify_message *message,
+                                     uint64_t now_ms)
 {
     if (message->has_text) note_text(check, message->text, now_ms);
     if (check->phase == CHECK_QUIET) return nothing;
     if (check->phase == CHECK_READINESS) {
         if (message->extend_ms > 0)
             check->limit_ms = MAX(check->limit_ms, now_ms + message->extend_ms);
-        if (!message->ready || check->means != CHECK_NOTICES) return nothing;
+        if (!message->ready || check->means != CHECK_NOTIFY) return nothing;
         check->limit_ms = NEVER;
         /* Report the status text together with readiness. */
         if (check->text_due_ms != NEVER) check->text_due_ms = now_ms;
@@ -257,13 +257,13 @@ struct check_decision check_noticed(struct check *check, const struct notify_mes
     if (message->stopping) {
         check->leaving_ms = now_ms + STOPPING_MS;
         if (check->next_ms != NEVER) check->next_ms = check->leaving_ms;
-        if (check->means == CHECK_NOTICES)
-            check->limit_ms = now_ms + MAX(check->patience_ms, (uint64_t)STOPPING_MS);
+        if (check->means == CHECK_NOTIFY)
+            check->limit_ms = now_ms + MAX(check->timeout_ms, (uint64_t)STOPPING_MS);
         return nothing;
     }
-    if (check->means != CHECK_NOTICES) return nothing;
+    if (check->means != CHECK_NOTIFY) return nothing;
     if (message->trigger) return fail_watchdog(check, true);
-    if (message->alive) check->limit_ms = MAX(check->limit_ms, now_ms + check->patience_ms);
+    if (message->alive) check->limit_ms = MAX(check->limit_ms, now_ms + check->timeout_ms);
     return nothing;
 }
 

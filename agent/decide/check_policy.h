@@ -21,13 +21,13 @@ enum check_phase {
     CHECK_HEALTH,    /* as long as it runs */
 };
 
-enum check_means { CHECK_NOTHING, CHECK_HTTP, CHECK_TCP, CHECK_COMMAND, CHECK_NOTICES };
+enum check_means { CHECK_NOTHING, CHECK_HTTP, CHECK_TCP, CHECK_COMMAND, CHECK_NOTIFY };
 
 struct check {
     enum check_phase phase;
     enum check_means means;
     uint64_t interval_ms, probe_limit_ms;
-    uint64_t patience_ms; /* timeout of readiness, or of the watchdog */
+    uint64_t timeout_ms; /* timeout of readiness, or of the watchdog */
     uint64_t start_period_ms;
     uint32_t failures_max;
     uint64_t next_ms;                /* of the next probe; UINT64_MAX: none, or one is under way */
@@ -40,18 +40,18 @@ struct check {
     uint32_t failed;                 /* probes in a row */
     char last[CHECK_REASON_SIZE];    /* why the last one failed; "": none has */
     char text[NOTIFY_TEXT_SIZE + 1]; /* the newest status text */
-    char told[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
-    uint64_t text_due_ms;            /* UINT64_MAX: nothing to report */
-    uint64_t text_paid_ms;           /* rate limit: each report adds one step */
+    char reported[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
+    uint64_t text_due_ms;                /* UINT64_MAX: nothing to report */
+    uint64_t text_paid_ms;               /* rate limit: each report adds one step */
 };
 
 enum check_verdict {
     CHECK_WAIT,  /* until check_deadline_ms, or for an answer or a notice */
-    CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the answer goes to check_answered */
+    CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the answer goes to check_probe_done */
     CHECK_PASSED,
     CHECK_FAILED,  /* with `failure` and `reason` */
     CHECK_UNREADY, /* for some time now, because of `reason`; repeated at intervals */
-    CHECK_TELL,    /* `text` is new */
+    CHECK_REPORT,  /* `text` is new */
 };
 struct check_decision {
     enum check_verdict verdict;
@@ -59,8 +59,8 @@ struct check_decision {
     char reason[CHECK_REASON_SIZE * 2];
 };
 
-/* Starts in CHECK_QUIET. `told`: the status text that was already reported, or NULL. */
-void check_open(struct check *check, const char *told);
+/* Starts in CHECK_QUIET. `reported`: the status text that was already reported, or NULL. */
+void check_open(struct check *check, const char *reported);
 /* It is in `phase` now, by `spec`. The same phase again goes on, with the spec's new details. The
  * process was started at `started_ms`; `seed` spreads the checks of many children. */
 void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
@@ -69,10 +69,10 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
 /* What to do now. Call it again after PROBE and TELL; call check_enter after FAILED and PASSED. */
 struct check_decision check_due(struct check *check, uint64_t now_ms);
 /* The probe that was asked for has ended: well, or with `why`. */
-struct check_decision check_answered(struct check *check, bool good, const char *why,
+struct check_decision check_probe_done(struct check *check, bool good, const char *why,
+                                       uint64_t now_ms);
+struct check_decision check_notified(struct check *check, const struct notify_message *message,
                                      uint64_t now_ms);
-struct check_decision check_noticed(struct check *check, const struct notify_message *message,
-                                    uint64_t now_ms);
 /* When to ask check_due again; UINT64_MAX: not before something happens. */
 uint64_t check_deadline_ms(const struct check *check);
 

@@ -88,8 +88,8 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
 char *stop_reason_of_kill(const struct child_exit *exit)
 {
     if (!exit->late) return NULL;
-    const char *name = signal_to_name(exit->asked);
-    g_autofree char *number = g_strdup_printf("signal %d", exit->asked);
+    const char *name = signal_to_name(exit->sent_signal);
+    g_autofree char *number = g_strdup_printf("signal %d", exit->sent_signal);
     g_autofree char *who = exit->left > 0
                                ? g_strdup_printf("what it had started (%s)", exit->left_names)
                                : g_strdup("it");

@@ -88,7 +88,7 @@ static bool is_error(const struct last_words *words, const char *line)
 }
 
 /* An indented line continues the previous one. A stack frame marks that one as an exception. */
-static void take_indented(struct last_words *words, const char *line)
+static void parse_indented(struct last_words *words, const char *line)
 {
     const char *text = line + strspn(line, " \t");
     bool is_frame = strncmp(text, "at ", 3) == 0 || strncmp(text, "from ", 5) == 0;
@@ -101,14 +101,14 @@ static void take_indented(struct last_words *words, const char *line)
 }
 
 /* True: it is an ordinary line. */
-static bool take_line(struct last_words *words, const char *line)
+static bool parse_line(struct last_words *words, const char *line)
 {
     if (line[strspn(line, " \t^~")] == '\0') { /* it points at code */
         words->next = WORDS_ERROR;
     } else if (strstr(line, "Traceback (most recent call last):") != NULL) {
         words->next = WORDS_ERROR;
     } else if (line[0] == ' ' || line[0] == '\t') {
-        take_indented(words, line);
+        parse_indented(words, line);
     } else if (strncmp(line, "goroutine ", 10) == 0) {
         words->next = WORDS_GOROUTINE;
     } else if (strcmp(line, "Caused by:") == 0) {
@@ -140,7 +140,7 @@ static void end_line(struct last_words *words)
     line[words->size] = '\0';
     words->size = 0;
     if (line[0] == '\0' && words->next == WORDS_GOROUTINE) words->next = WORDS_ANY;
-    words->follows = line[0] != '\0' && words->next != WORDS_GOROUTINE && take_line(words, line);
+    words->follows = line[0] != '\0' && words->next != WORDS_GOROUTINE && parse_line(words, line);
 }
 
 void last_words_add(struct last_words *words, const char *bytes, size_t size)

@@ -9,7 +9,7 @@
 struct waiting {
     char *name; /* behind `packed` */
     size_t size;
-    bool tells_failed_check;
+    bool shows_failed_check;
     uint8_t packed[];
 };
 
@@ -41,7 +41,7 @@ void reports_free(struct reports *reports)
 }
 
 /* Later statuses still show a crash, in last_exit, but not a failed check. */
-static bool tells_failed_check(const Brood__ChildStatus *status)
+static bool shows_failed_check(const Brood__ChildStatus *status)
 {
     return !status->ended && (status->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH ||
                               status->failure == BROOD__CHILD_STATUS__FAILURE__HOOK ||
@@ -55,7 +55,7 @@ static struct waiting *waiting_new(const Brood__ChildStatus *status)
     struct waiting *waiting = g_malloc(sizeof *waiting + size + strlen(status->name) + 1);
     waiting->size = brood__child_status__pack(status, waiting->packed);
     waiting->name = memcpy(waiting->packed + size, status->name, strlen(status->name) + 1);
-    waiting->tells_failed_check = tells_failed_check(status);
+    waiting->shows_failed_check = shows_failed_check(status);
     return waiting;
 }
 
@@ -75,7 +75,7 @@ void reports_put(struct reports *reports, const Brood__ChildStatus *status)
     g_assert(status->name != NULL);
     struct waiting *copy = waiting_new(status);
     GList *link = g_hash_table_lookup(reports->by_name, status->name);
-    if (link != NULL && ((struct waiting *)link->data)->tells_failed_check) {
+    if (link != NULL && ((struct waiting *)link->data)->shows_failed_check) {
         g_hash_table_remove(reports->by_name, status->name);
         keep_failure(reports, link);
         link = NULL;
@@ -101,7 +101,7 @@ bool reports_idle(const struct reports *reports)
     return reports->under_way->len == 0 && reports->queue.length == 0;
 }
 
-Brood__ChildStatus *const *reports_take(struct reports *reports, size_t *count)
+Brood__ChildStatus *const *reports_begin_batch(struct reports *reports, size_t *count)
 {
     g_assert(reports->under_way->len == 0);
     size_t room = LIMIT_REPORT_BYTES;
@@ -129,8 +129,8 @@ void reports_arrived(struct reports *reports,
     reports->under_way = g_ptr_array_new_with_free_func(message_free);
     for (guint i = 0; i < batch->len; i++) {
         const Brood__ChildStatus *status = g_ptr_array_index(batch, i);
-        bool told = status->conflict != NULL && status->conflict->index != 0;
-        if (status->ended || told) ended(status, data);
+        bool reported = status->conflict != NULL && status->conflict->index != 0;
+        if (status->ended || reported) ended(status, data);
     }
 }
 
@@ -140,7 +140,7 @@ void reports_failed(struct reports *reports)
     for (guint i = batch->len; i > 0; i--) { /* from the back, so that the order stays */
         Brood__ChildStatus *status = g_ptr_array_index(batch, i - 1);
         bool newer = g_hash_table_contains(reports->by_name, status->name);
-        if (newer && (!tells_failed_check(status) ||
+        if (newer && (!shows_failed_check(status) ||
                       g_hash_table_contains(reports->failures, status->name))) {
             continue;
         }

@@ -23,7 +23,7 @@ bool reports_idle(const struct reports *reports);
 /* Takes the statuses that have waited longest, at most LIMIT_REPORT_CHILDREN: they are under way
  * until one of the next two is called. The statuses are borrowed until then; the array until the
  * next change. Nothing may be under way. */
-Brood__ChildStatus *const *reports_take(struct reports *reports, size_t *count);
+Brood__ChildStatus *const *reports_begin_batch(struct reports *reports, size_t *count);
 /* They have arrived: `ended` is called for each one that says so (status borrowed). */
 void reports_arrived(struct reports *reports,
                      void (*ended)(const Brood__ChildStatus *status, void *data), void *data);

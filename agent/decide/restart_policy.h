@@ -19,7 +19,7 @@ struct child_exit {
     enum warden_oom oom;    /* was any of its processes killed for lack of memory? */
     const char *last_words; /* of its stderr, borrowed; NULL: none */
     const char *taken_port; /* after a short run: who holds its port; borrowed, or NULL */
-    int asked;              /* the stop signal that was sent, or 0 */
+    int sent_signal;        /* the stop signal that was sent, or 0 */
     bool late;              /* it did not end within limit_ms after that, and was killed */
     int64_t limit_ms;
     unsigned left;          /* processes that outlived the main one */

@@ -126,8 +126,8 @@ static void end_other_lines(struct log_reader *reader, const struct log_line *pi
     }
 }
 
-static void take_piece(struct log_reader *reader, const struct log_line *piece, const char *text,
-                       size_t size, bool hidden)
+static void append_piece(struct log_reader *reader, const struct log_line *piece, const char *text,
+                         size_t size, bool hidden)
 {
     struct open_line *line = &reader->lines[piece->stream];
     end_other_lines(reader, piece);
@@ -152,7 +152,7 @@ bool log_reader_show_open_lines(struct log_reader *reader)
 }
 
 /* Consumes the complete lines in `block`. */
-static void take_apart(struct log_reader *reader)
+static void parse_block(struct log_reader *reader)
 {
     const char *at = reader->block->str, *newline;
     const char *end = at + reader->block->len;
@@ -164,7 +164,7 @@ static void take_apart(struct log_reader *reader)
         if (mark > 0) reader->last_ms = piece.at_ms;
         hidden = hidden || reader->last_ms < reader->options.from_ms;
         if (mark > 0 && log_filter_passes(&reader->options.filter, &piece))
-            take_piece(reader, &piece, at + mark, (size_t)(newline - at) - mark, hidden);
+            append_piece(reader, &piece, at + mark, (size_t)(newline - at) - mark, hidden);
         at = newline + 1;
     }
     if (end - at > FOREIGN_BYTES) at = end;
@@ -421,7 +421,7 @@ void log_reader_fill(struct log_reader *reader)
     while (!g_atomic_int_get(&reader->stopped) &&
            reader->ready->len - reader->ready_at < READY_BYTES) {
         if (read_block(reader)) {
-            take_apart(reader);
+            parse_block(reader);
         } else if (!next_file(reader)) {
             reader->at_end = true;
             return;
@@ -434,14 +434,14 @@ bool log_reader_is_at_end(const struct log_reader *reader)
     return reader->at_end;
 }
 
-size_t log_reader_take(struct log_reader *reader, char *buffer, size_t size)
+size_t log_reader_copy(struct log_reader *reader, char *buffer, size_t size)
 {
-    size_t taken = MIN(size, reader->ready->len - reader->ready_at);
-    memcpy(buffer, reader->ready->str + reader->ready_at, taken);
-    reader->ready_at += taken;
+    size_t copied = MIN(size, reader->ready->len - reader->ready_at);
+    memcpy(buffer, reader->ready->str + reader->ready_at, copied);
+    reader->ready_at += copied;
     if (reader->ready_at == reader->ready->len) {
         g_string_truncate(reader->ready, 0);
         reader->ready_at = 0;
     }
-    return taken;
+    return copied;
 }

@@ -27,10 +27,10 @@ void log_reader_fill(struct log_reader *reader);
 void log_reader_stop(struct log_reader *reader);
 
 /* The next bytes of what was read; 0 when there are no more. */
-size_t log_reader_take(struct log_reader *reader, char *buffer, size_t size);
+size_t log_reader_copy(struct log_reader *reader, char *buffer, size_t size);
 /* Did the last log_reader_fill come to the end? */
 bool log_reader_is_at_end(const struct log_reader *reader);
-/* Passes unfinished lines to log_reader_take as well. True if there were any. */
+/* Passes unfinished lines to log_reader_copy as well. True if there were any. */
 bool log_reader_show_open_lines(struct log_reader *reader);
 
 #endif

@@ -118,20 +118,20 @@ static void read_in_thread(uv_work_t *work)
     log_reader_fill(request->reader);
 }
 
-static void give_turns(void);
+static void start_waiting_reads(void);
 
 static void after_reading(uv_work_t *work, int status)
 {
     struct log_request *request = work->data;
     (void)status;
     turns.reading -= 1;
-    give_turns();
+    start_waiting_reads();
     request->busy = false;
     if (request->closed) request_free(request);
     else resume(request);
 }
 
-static void give_turns(void)
+static void start_waiting_reads(void)
 {
     while (turns.reading < READING_MAX && !g_queue_is_empty(&turns.waiting)) {
         struct log_request *request = g_queue_pop_head(&turns.waiting);
@@ -149,7 +149,7 @@ static bool read_on(struct log_request *request)
     request->suspended = true;
     MHD_suspend_connection(request->connection);
     g_queue_push_tail(&turns.waiting, request);
-    give_turns();
+    start_waiting_reads();
     return true;
 }
 
@@ -196,8 +196,8 @@ static ssize_t read_more(void *data, uint64_t position, char *buffer, size_t siz
     struct log_request *request = data;
     (void)position;
     if (request->busy) return MHD_CONTENT_READER_END_WITH_ERROR; /* it ends meanwhile */
-    size_t taken = log_reader_take(request->reader, buffer, size);
-    if (taken > 0) return (ssize_t)taken;
+    size_t copied = log_reader_copy(request->reader, buffer, size);
+    if (copied > 0) return (ssize_t)copied;
     bool follows = request->watch != NULL, is_over_now = follows && is_over(request);
     bool has_all = !follows || (request->is_last && request->is_rest);
     if (!log_reader_is_at_end(request->reader) || request->stale || (is_over_now && !has_all)) {
@@ -206,7 +206,7 @@ static ssize_t read_more(void *data, uint64_t position, char *buffer, size_t siz
     }
     if (has_all) {
         return log_reader_show_open_lines(request->reader)
-                   ? (ssize_t)log_reader_take(request->reader, buffer, size)
+                   ? (ssize_t)log_reader_copy(request->reader, buffer, size)
                    : MHD_CONTENT_READER_END_OF_STREAM;
     }
     if (request->ending) return MHD_CONTENT_READER_END_WITH_ERROR;
@@ -215,7 +215,7 @@ static ssize_t read_more(void *data, uint64_t position, char *buffer, size_t siz
     return 0;
 }
 
-enum MHD_Result log_request_answer(struct log_request *request)
+enum MHD_Result log_request_respond(struct log_request *request)
 {
     struct MHD_Response *response =
         MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, BLOCK_BYTES, read_more, request, NULL);

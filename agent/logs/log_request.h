@@ -35,7 +35,7 @@ bool log_request_is_ready(const struct log_request *request);
 /* Once it is ready: is there any output of the name? */
 bool log_request_has_found(const struct log_request *request);
 /* Queues the answer. */
-enum MHD_Result log_request_answer(struct log_request *request);
+enum MHD_Result log_request_respond(struct log_request *request);
 /* To be called periodically: sends unfinished lines, and notices that the epoch is over. */
 void log_request_tick(struct log_request *request);
 /* The client has closed its side: ends the request if it only waits for more output. */

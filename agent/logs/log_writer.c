@@ -18,7 +18,7 @@ struct log_queue {
     unsigned users;
     GString *waiting;     /* NULL: nothing; else it is among `writer->queues` */
     size_t pending;       /* bytes that wait, or are being written */
-    bool told;            /* it is among `writer->done` */
+    bool is_done;         /* it is among `writer->done` */
     uint64_t last;        /* `writer->given` after the last bytes that were queued … */
     uint64_t written;     /* … and after the last that were written */
     uint64_t progress_ms; /* of the last write, or when the empty queue got output */
@@ -29,7 +29,7 @@ struct log_queue {
 };
 
 struct log_writer {
-    uv_async_t tell;
+    uv_async_t wake;
     char *directory;
     void (*written)(struct log_queue *queue, int error, void *data);
     void *data;
@@ -100,10 +100,10 @@ static void write_waiting(struct log_writer *writer, struct log_queue *queue)
     queue->written = last;
     queue->progress_ms = clock_boot_ms();
     queue->error = error;
-    if (!queue->told) g_queue_push_tail(&writer->done, queue);
-    queue->told = true;
+    if (!queue->is_done) g_queue_push_tail(&writer->done, queue);
+    queue->is_done = true;
     g_cond_broadcast(&writer->progress);
-    if (!writer->closing) uv_async_send(&writer->tell);
+    if (!writer->closing) uv_async_send(&writer->wake);
 }
 
 static void prune(struct log_writer *writer)
@@ -147,7 +147,7 @@ static void *run(void *data)
 static void release_if_unused(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
-    if (queue->users > 0 || queue->pending > 0 || queue->told) return;
+    if (queue->users > 0 || queue->pending > 0 || queue->is_done) return;
     g_hash_table_remove(writer->by_name, queue->name);
     if (queue->last == 0) {
         queue_free(queue); /* it never opened a file */
@@ -157,14 +157,14 @@ static void release_if_unused(struct log_queue *queue)
     g_cond_signal(&writer->work);
 }
 
-static void on_tell(uv_async_t *tell)
+static void on_wake(uv_async_t *wake)
 {
-    struct log_writer *writer = tell->data;
+    struct log_writer *writer = wake->data;
     g_mutex_lock(&writer->lock);
     for (guint count = writer->done.length; count > 0; count--) {
         struct log_queue *queue = g_queue_pop_head(&writer->done);
         int error = queue->error;
-        queue->told = false;
+        queue->is_done = false;
         queue->users += 1;
         g_mutex_unlock(&writer->lock);
         writer->written(queue, error, writer->data);
@@ -186,16 +186,16 @@ struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
     g_mutex_init(&writer->lock);
     g_cond_init(&writer->work);
     g_cond_init(&writer->progress);
-    uv_async_init(loop, &writer->tell, on_tell);
-    uv_unref((uv_handle_t *)&writer->tell); /* it must not keep the loop alive */
-    writer->tell.data = writer;
+    uv_async_init(loop, &writer->wake, on_wake);
+    uv_unref((uv_handle_t *)&writer->wake); /* it must not keep the loop alive */
+    writer->wake.data = writer;
     writer->thread = background_thread_start("output", run, writer, NULL);
     return writer;
 }
 
-static void on_closed(uv_handle_t *tell)
+static void on_closed(uv_handle_t *wake)
 {
-    struct log_writer *writer = tell->data;
+    struct log_writer *writer = wake->data;
     if (!writer->ended) return; /* its thread waits for a disk, and ends with this process */
     g_thread_join(writer->thread);
     g_hash_table_destroy(writer->by_name);
@@ -219,7 +219,7 @@ void log_writer_close(struct log_writer *writer)
          writer->ended && (queue = g_queue_pop_head(&writer->done)) != NULL;)
         queue_free(queue);
     g_mutex_unlock(&writer->lock);
-    uv_close((uv_handle_t *)&writer->tell, on_closed);
+    uv_close((uv_handle_t *)&writer->wake, on_closed);
 }
 
 struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)

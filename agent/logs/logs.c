@@ -91,7 +91,7 @@ static void write_stream_lost(struct stream *stream)
 }
 
 /* A full or stalled disk costs output, never a child. */
-static void complain(struct logs *logs, const struct log_queue *queue, const char *why)
+static void warn_of_loss(struct logs *logs, const struct log_queue *queue, const char *why)
 {
     uint64_t now_ms = clock_boot_ms();
     if (logs->complained_ms != 0 && now_ms - logs->complained_ms < COMPLAIN_MS) return;
@@ -128,24 +128,24 @@ static struct words *words_of(const struct stream *stream)
     return words != NULL && words->stream == stream ? words : NULL;
 }
 
-static void take(struct stream *stream, enum log_room room, const char *bytes, size_t size)
+static void append(struct stream *stream, enum log_room room, const char *bytes, size_t size)
 {
     struct words *words = words_of(stream);
     if (words != NULL && words->last == NULL) words->last = g_new0(struct last_words, 1);
     if (words != NULL) last_words_add(words->last, bytes, size);
     if (room == LOG_ROOM_NEVER) {
         stream->lost += size;
-        complain(stream->logs, stream->queue, "the disk takes nothing");
+        warn_of_loss(stream->logs, stream->queue, "the disk takes nothing");
     } else {
         keep(stream, bytes, size);
     }
 }
 
 /* `size` 0: the stream ends. */
-static void take_masked(struct stream *stream, enum log_room room, const char *bytes, size_t size)
+static void append_masked(struct stream *stream, enum log_room room, const char *bytes, size_t size)
 {
     g_autoptr(GString) shown = secret_mask_pass(stream->mask, bytes, size, size == 0);
-    if (shown->len > 0) take(stream, room, shown->str, shown->len);
+    if (shown->len > 0) append(stream, room, shown->str, shown->len);
 }
 
 enum stream_read { STREAM_READ, STREAM_EMPTY, STREAM_ENDED };
@@ -157,8 +157,8 @@ static enum stream_read stream_read(struct stream *stream, enum log_room room, s
     ssize_t size = read(stream->fd, buffer, most);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return STREAM_EMPTY;
     if (size <= 0) return STREAM_ENDED;
-    if (stream->mask == NULL) take(stream, room, buffer, (size_t)size);
-    else take_masked(stream, room, buffer, (size_t)size);
+    if (stream->mask == NULL) append(stream, room, buffer, (size_t)size);
+    else append_masked(stream, room, buffer, (size_t)size);
     return STREAM_READ;
 }
 
@@ -177,7 +177,7 @@ static void stream_close(struct stream *stream)
 {
     struct logs *logs = stream->logs;
     struct words *words = words_of(stream);
-    if (stream->mask != NULL) take_masked(stream, log_queue_room(stream->queue), "", 0);
+    if (stream->mask != NULL) append_masked(stream, log_queue_room(stream->queue), "", 0);
     if (words != NULL) words->stream = NULL;
     if (stream->waits) g_ptr_array_remove_fast(logs->waiting, stream);
     else stream_unwatch(stream); /* close would not, since the warden has the pipe too */
@@ -234,7 +234,7 @@ static void resume_streams(void *data)
 static void on_written(struct log_queue *queue, int error, void *data)
 {
     struct logs *logs = data;
-    if (error != 0) complain(logs, queue, g_strerror(error));
+    if (error != 0) warn_of_loss(logs, queue, g_strerror(error));
     logs_notify(logs, log_queue_name(queue));
     if (logs->waiting->len > 0) resume_streams(logs);
 }
@@ -391,8 +391,8 @@ bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch)
     return false;
 }
 
-void logs_tell_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
-                    uint64_t bytes)
+void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
+                      uint64_t bytes)
 {
     struct log_queue *queue = log_writer_queue(logs->writer, name);
     write_lost(logs, queue, (struct log_line){.epoch = epoch, .incarnation = incarnation}, bytes,

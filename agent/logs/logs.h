@@ -32,8 +32,8 @@ void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits
 char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation);
 
 /* Notes in the child's log that the warden has discarded `bytes` of its output. */
-void logs_tell_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
-                    uint64_t bytes);
+void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
+                      uint64_t bytes);
 
 /* The directory of a child's files, for g_free. It is created with the first output. */
 char *logs_child_directory(const struct logs *logs, const char *name);

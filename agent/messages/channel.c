@@ -33,7 +33,7 @@ struct connection {
     uint32_t incarnation;
     int fd;
     bool closing;
-    bool complained;
+    bool warned;
     GQueue outgoing; /* struct outgoing */
     size_t waiting_bytes;
     GQueue calls; /* struct channel_call, in the order of their ids */
@@ -55,7 +55,7 @@ struct channel_call {
     uint64_t due_ms;
     struct outgoing *outgoing; /* NULL: written */
     uint64_t id;               /* 0: done when written */
-    const char *const *answers;
+    const char *const *responses;
     channel_done done;
     void *data;
 };
@@ -196,32 +196,32 @@ static void connection_close(struct connection *connection)
 
 /* ---------------------------------------------------------------- reading */
 
-static bool is_answer(const struct channel_call *call, const struct channel_line *line)
+static bool is_response(const struct channel_call *call, const struct channel_line *line)
 {
     if (call->id == 0 || call->outgoing != NULL) return false; /* not asked yet */
-    if (call->answers == NULL) return line->id == call->id && strcmp(line->type, "reply") == 0;
-    return (line->id == 0 || line->id == call->id) && g_strv_contains(call->answers, line->type);
+    if (call->responses == NULL) return line->id == call->id && strcmp(line->type, "reply") == 0;
+    return (line->id == 0 || line->id == call->id) && g_strv_contains(call->responses, line->type);
 }
 
-static void complain(struct connection *connection, const char *what)
+static void warn_once(struct connection *connection, const char *what)
 {
-    if (connection->complained) return; /* once per process, or it could flood the log */
-    connection->complained = true;
+    if (connection->warned) return; /* once per process, or it could flood the log */
+    connection->warned = true;
     g_warning("channel name=%s epoch=%" PRIu64 ": a line is skipped: %s", connection->name,
               connection->epoch, what);
 }
 
-static bool take_line(const char *text, size_t size, void *data)
+static bool handle_line(const char *text, size_t size, void *data)
 {
     struct connection *connection = data;
     struct fault fault = {.code = FAULT_NONE};
     struct channel_line line;
     if (!channel_line_parse(text, size, &line, &fault)) {
-        complain(connection, fault.detail);
+        warn_once(connection, fault.detail);
         return true;
     }
     for (GList *link = connection->calls.head; link != NULL; link = link->next) {
-        if (!is_answer(link->data, &line)) continue;
+        if (!is_response(link->data, &line)) continue;
         call_finish(link->data, CHANNEL_DONE, &line);
         break;
     }
@@ -238,8 +238,8 @@ static enum got read_once(struct connection *connection)
     if (size <= 0) return GOT_END;
     uint64_t skipped = connection->reader.skipped;
     connection->window_bytes += (size_t)size;
-    channel_reader_feed(&connection->reader, buffer, (size_t)size, take_line, connection);
-    if (connection->reader.skipped > skipped) complain(connection, "it is too long");
+    channel_reader_feed(&connection->reader, buffer, (size_t)size, handle_line, connection);
+    if (connection->reader.skipped > skipped) warn_once(connection, "it is too long");
     return GOT_BYTES;
 }
 
@@ -338,7 +338,7 @@ static struct connection *find(struct channels *channels, const struct channel_o
 }
 
 static struct channel_call *begin(struct channels *channels, const struct channel_order *order,
-                                  bool with_id, const char *const *answers,
+                                  bool with_id, const char *const *responses,
                                   enum channel_outcome *refusal)
 {
     struct connection *connection = find(channels, order, refusal);
@@ -348,7 +348,7 @@ static struct channel_call *begin(struct channels *channels, const struct channe
     call->due_ms = clock_boot_ms() + order->timeout_ms;
     call->due = g_sequence_insert_sorted(channels->due, call, compare_due, NULL);
     if (with_id) call->id = ++channels->last_id;
-    call->answers = answers;
+    call->responses = responses;
     call->done = order->done;
     call->data = order->data;
     g_queue_push_tail(&connection->calls, call);
@@ -365,11 +365,11 @@ struct channel_call *channel_send(struct channels *channels, const struct channe
     return begin(channels, order, false, NULL, refusal);
 }
 
-struct channel_call *channel_ask(struct channels *channels, const struct channel_order *order,
-                                 const char *const *answers, enum channel_outcome *refusal)
+struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,
+                                     const char *const *responses, enum channel_outcome *refusal)
 {
-    g_assert(answers != NULL && order->done != NULL);
-    return begin(channels, order, true, answers, refusal);
+    g_assert(responses != NULL && order->done != NULL);
+    return begin(channels, order, true, responses, refusal);
 }
 
 struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,

@@ -64,13 +64,13 @@ struct channel_call;
  * good until `done` is called.
  *
  * channel_send: done once it was given to the socket, whole.
- * channel_ask:  with an id; done at the next line whose type is one of `answers` (NULL-terminated,
- *               borrowed for ever) and which names that id or none.
- * channel_call: with an id; done at the line of type "reply" with that id. */
+ * channel_request:  with an id; done at the next line whose type is one of `responses`
+ * (NULL-terminated, borrowed for ever) and which names that id or none. channel_call: with an id;
+ * done at the line of type "reply" with that id. */
 struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);
-struct channel_call *channel_ask(struct channels *channels, const struct channel_order *order,
-                                 const char *const *answers, enum channel_outcome *refusal);
+struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,
+                                     const char *const *responses, enum channel_outcome *refusal);
 struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);
 /* Has that process read all that was written to it? */

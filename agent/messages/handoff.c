@@ -6,7 +6,7 @@
 
 #define READ_STEP_MS 20        /* how often to poll whether the state has been read */
 #define READ_STEP_LATE_MS 1000 /* once it has taken too long */
-#define GIVE_WITHIN_MS 5000    /* if the spec has no handoff_timeout_ms */
+#define DELIVER_WITHIN_MS 5000 /* if the spec has no handoff_timeout_ms */
 
 struct handoffs {
     struct channels *channels;
@@ -23,7 +23,7 @@ struct handoff_request {
     uint64_t epoch;
     uint32_t incarnation;
     uint64_t index; /* of the question, or of the state */
-    bool gives;
+    bool delivers;
     bool conflicts;             /* it is asked because another has taken its place */
     bool over;                  /* finished: to be freed */
     struct channel_call *call;  /* NULL: refused, or written */
@@ -43,7 +43,7 @@ static void handoff_request_free(void *data)
 
 static struct handoff_request *handoff_request_new(struct handoffs *handoffs,
                                                    const struct supervisor_effect *effect,
-                                                   bool gives, uint64_t index)
+                                                   bool delivers, uint64_t index)
 {
     struct handoff_request *request = g_new0(struct handoff_request, 1);
     *request = (struct handoff_request){.handoffs = handoffs,
@@ -51,7 +51,7 @@ static struct handoff_request *handoff_request_new(struct handoffs *handoffs,
                                         .epoch = effect->epoch,
                                         .incarnation = effect->incarnation,
                                         .index = index,
-                                        .gives = gives,
+                                        .delivers = delivers,
                                         .due_ms = UINT64_MAX};
     g_ptr_array_add(handoffs->requests, request);
     return request;
@@ -75,9 +75,9 @@ static void begun(struct handoff_request *request, struct channel_call *call,
     wake_again(request->handoffs);
 }
 
-static char *outcome_sentence(const struct handoff_request *request, enum channel_outcome outcome)
+static char *describe_outcome(const struct handoff_request *request, enum channel_outcome outcome)
 {
-    const char *does = request->gives ? "read" : "answer";
+    const char *does = request->delivers ? "read" : "answer";
     switch (outcome) {
     case CHANNEL_DONE: break;
     case CHANNEL_TIMEOUT: return g_strdup_printf("it did not %s in time", does);
@@ -92,63 +92,63 @@ static char *outcome_sentence(const struct handoff_request *request, enum channe
 
 /* ---------------------------------------------------------------- asking */
 
-static const char *const answers[] = {"restart", "resume", "ignore", NULL};
+static const char *const responses[] = {"restart", "resume", "ignore", NULL};
 
-static void feed_answer(struct handoff_request *request, Brood__HandoffResponse__Kind kind,
-                        char *state, char *reason)
+static void feed_response(struct handoff_request *request, Brood__HandoffResponse__Kind kind,
+                          char *state, char *reason)
 {
-    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
-    answer.index = request->index;
-    answer.kind = kind;
-    answer.state = state;
-    answer.reason = reason;
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    response.index = request->index;
+    response.kind = kind;
+    response.state = state;
+    response.reason = reason;
     request->over = true;
     g_message("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", request->name,
               request->epoch, (int)kind, state != NULL ? strlen(state) : 0,
               reason != NULL ? reason : "");
     request->handoffs->feed(&(struct supervisor_event){.kind = request->conflicts
-                                                                   ? EVENT_CONFLICT_ANSWERED
-                                                                   : EVENT_HANDOFF_ANSWERED,
+                                                                   ? EVENT_CONFLICT_RESPONSE
+                                                                   : EVENT_HANDOFF_RESPONSE,
                                                        .name = request->name,
                                                        .epoch = request->epoch,
                                                        .incarnation = request->incarnation,
-                                                       .answer = &answer},
+                                                       .response = &response},
                             request->handoffs->data);
 }
 
-static void answer_nothing(struct handoff_request *request, enum channel_outcome outcome)
+static void feed_no_response(struct handoff_request *request, enum channel_outcome outcome)
 {
-    g_autofree char *reason = outcome_sentence(request, outcome);
-    feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL, reason);
+    g_autofree char *reason = describe_outcome(request, outcome);
+    feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL, reason);
 }
 
-static void take_answer(struct handoff_request *request, const struct channel_line *line)
+static void parse_response(struct handoff_request *request, const struct channel_line *line)
 {
     if (strcmp(line->type, "restart") == 0) {
-        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__RESTART, NULL, NULL);
+        feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__RESTART, NULL, NULL);
     } else if (strcmp(line->type, "ignore") == 0) {
-        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__IGNORE, NULL, NULL);
+        feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__IGNORE, NULL, NULL);
     } else if (line->state.size > 0) {
         g_autofree char *state = g_strndup(line->state.text, line->state.size);
-        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__RESUME, state, NULL);
+        feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__RESUME, state, NULL);
     } else {
-        feed_answer(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL,
-                    (char *)"its answer 'resume' has no state");
+        feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL,
+                      (char *)"its answer 'resume' has no state");
     }
 }
 
-static void on_answer(enum channel_outcome outcome, const struct channel_line *line, void *data)
+static void on_response(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
     struct handoff_request *request = data;
     request->call = NULL;
     request->due_ms = clock_boot_ms(); /* to be freed */
-    if (outcome == CHANNEL_DONE) take_answer(request, line);
-    else answer_nothing(request, outcome);
+    if (outcome == CHANNEL_DONE) parse_response(request, line);
+    else feed_no_response(request, outcome);
     wake_again(request->handoffs);
 }
 
-static void ask(struct handoffs *handoffs, const struct supervisor_effect *effect, const char *type,
-                uint64_t index, int64_t within_ms)
+static void send_request(struct handoffs *handoffs, const struct supervisor_effect *effect,
+                         const char *type, uint64_t index, int64_t within_ms)
 {
     struct handoff_request *request = handoff_request_new(handoffs, effect, false, index);
     enum channel_outcome refusal;
@@ -156,39 +156,40 @@ static void ask(struct handoffs *handoffs, const struct supervisor_effect *effec
                                   .epoch = effect->epoch,
                                   .type = type,
                                   .timeout_ms = (uint64_t)MAX(1, within_ms),
-                                  .done = on_answer,
+                                  .done = on_response,
                                   .data = request};
     request->conflicts = index == 0;
     g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
               order.timeout_ms);
-    struct channel_call *call = channel_ask(handoffs->channels, &order, answers, &refusal);
+    struct channel_call *call = channel_request(handoffs->channels, &order, responses, &refusal);
     begun(request, call, refusal);
 }
 
 void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
     const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
-    ask(handoffs, effect, "begin_handoff", assignment->handoff, assignment->handoff_within_ms);
+    send_request(handoffs, effect, "begin_handoff", assignment->handoff,
+                 assignment->handoff_within_ms);
 }
 
 void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
     const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
-    ask(handoffs, effect, "resolve_conflict", 0, assignment->spec->handoff_timeout_ms);
+    send_request(handoffs, effect, "resolve_conflict", 0, assignment->spec->handoff_timeout_ms);
 }
 
 /* ---------------------------------------------------------------- giving */
 
-static void feed_given(struct handoff_request *request, const char *trouble)
+static void feed_delivered(struct handoff_request *request, const char *error_text)
 {
     g_message("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", request->name, request->epoch,
-              trouble != NULL ? trouble : "");
-    request->handoffs->feed(&(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
+              error_text != NULL ? error_text : "");
+    request->handoffs->feed(&(struct supervisor_event){.kind = EVENT_HANDOFF_DELIVERED,
                                                        .name = request->name,
                                                        .epoch = request->epoch,
                                                        .incarnation = request->incarnation,
                                                        .handoff_state_index = request->index,
-                                                       .trouble = trouble},
+                                                       .error_text = error_text},
                             request->handoffs->data);
 }
 
@@ -217,17 +218,17 @@ static void send_state(struct handoff_request *request)
 }
 
 /* Reports once. Delivery goes on, so a slow reader still gets its state. */
-static void report_trouble(struct handoff_request *request, enum channel_outcome outcome)
+static void report_error(struct handoff_request *request, enum channel_outcome outcome)
 {
     if (request->limit_ms == 0) return;
-    g_autofree char *trouble = outcome_sentence(request, outcome);
+    g_autofree char *error_text = describe_outcome(request, outcome);
     request->limit_ms = 0;
-    feed_given(request, trouble);
+    feed_delivered(request, error_text);
 }
 
 static void not_written(struct handoff_request *request, enum channel_outcome outcome)
 {
-    report_trouble(request, outcome);
+    report_error(request, outcome);
     request->over = outcome != CHANNEL_TIMEOUT && outcome != CHANNEL_BUSY;
     request->begun = CHANNEL_BUSY; /* to be sent again */
     request->due_ms = clock_boot_ms() + (request->over ? 0 : READ_STEP_LATE_MS);
@@ -251,13 +252,13 @@ static void poll_read(struct handoff_request *request, uint64_t now_ms)
                                                 request->epoch, request->incarnation);
     if (unread == CHANNEL_UNREAD_NONE) {
         request->over = true;
-        feed_given(request, NULL);
+        feed_delivered(request, NULL);
     } else if (unread == CHANNEL_UNREAD_GONE) {
         request->over = true; /* its next process is given the state */
     } else if (now_ms < request->limit_ms) {
         request->due_ms = now_ms + READ_STEP_MS;
     } else {
-        report_trouble(request, CHANNEL_TIMEOUT);
+        report_error(request, CHANNEL_TIMEOUT);
         request->due_ms = now_ms + READ_STEP_LATE_MS;
     }
 }
@@ -284,7 +285,7 @@ void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_e
     struct handoff_request *request =
         handoff_request_new(handoffs, effect, true, assignment->handoff_state->index);
     int64_t within_ms = assignment->spec->handoff_timeout_ms;
-    request->within_ms = within_ms > 0 ? (uint64_t)within_ms : GIVE_WITHIN_MS;
+    request->within_ms = within_ms > 0 ? (uint64_t)within_ms : DELIVER_WITHIN_MS;
     request->limit_ms = clock_boot_ms() + request->within_ms;
     send_state(request);
 }
@@ -296,9 +297,9 @@ static void advance(struct handoff_request *request, uint64_t now_ms)
     request->due_ms = UINT64_MAX;
     if (request->over || request->call != NULL) return;
     bool refused = request->begun != CHANNEL_DONE;
-    if (request->gives && refused) retry_send(request);
-    else if (request->gives) poll_read(request, now_ms);
-    else if (refused) answer_nothing(request, request->begun);
+    if (request->delivers && refused) retry_send(request);
+    else if (request->delivers) poll_read(request, now_ms);
+    else if (refused) feed_no_response(request, request->begun);
 }
 
 static void on_timer(void *data)

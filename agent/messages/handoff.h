@@ -17,11 +17,11 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
 /* Cancels all requests; call it before channels_close. Freed by the loop's next turn. */
 void handoffs_close(struct handoffs *handoffs);
 
-/* Carries out EFFECT_HANDOFF_ASK. */
+/* Carries out EFFECT_HANDOFF_REQUEST. */
 void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
-/* Carries out EFFECT_CONFLICT_ASK. */
+/* Carries out EFFECT_CONFLICT_REQUEST. */
 void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect);
-/* Carries out EFFECT_HANDOFF_GIVE. Retries for as long as the process lives. */
+/* Carries out EFFECT_HANDOFF_DELIVER. Retries for as long as the process lives. */
 void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
 
 #endif

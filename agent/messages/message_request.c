@@ -38,7 +38,7 @@ struct message_request *message_request_open(struct MHD_Connection *connection,
     return request;
 }
 
-void message_request_take(struct message_request *request, const char *bytes, size_t size)
+void message_request_append(struct message_request *request, const char *bytes, size_t size)
 {
     size_t room = BODY_BYTES + 1 - request->body->len; /* one more tells that it is too large */
     g_string_append_len(request->body, bytes, (gssize)MIN(size, room));
@@ -219,7 +219,7 @@ bool message_request_is_ready(const struct message_request *request)
 
 /* ---------------------------------------------------------------- the answer */
 
-enum MHD_Result message_request_answer(struct message_request *request)
+enum MHD_Result message_request_respond(struct message_request *request)
 {
     g_assert(message_request_is_ready(request));
     Brood__Replies replies = BROOD__REPLIES__INIT;

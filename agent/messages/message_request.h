@@ -29,7 +29,7 @@ struct message_request_hooks {
 struct message_request *message_request_open(struct MHD_Connection *connection,
                                              const struct message_request_hooks *hooks);
 /* More of the body. */
-void message_request_take(struct message_request *request, const char *bytes, size_t size);
+void message_request_append(struct message_request *request, const char *bytes, size_t size);
 /* The body is complete: gives the message to the channels, and suspends the connection while
  * answers are awaited. False with `fault`: it makes no sense. */
 bool message_request_begin(struct message_request *request, struct fault *fault);
@@ -37,7 +37,7 @@ bool message_request_has_begun(const struct message_request *request);
 /* Every child has answered, or cannot any more. */
 bool message_request_is_ready(const struct message_request *request);
 /* Queues the answer. */
-enum MHD_Result message_request_answer(struct message_request *request);
+enum MHD_Result message_request_respond(struct message_request *request);
 /* No more waiting. */
 void message_request_end(struct message_request *request);
 /* The connection is over; frees it. */

@@ -117,7 +117,7 @@ static void apply_grant(struct renewer *renewer, const struct request_slot *slot
     trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(renewer->lease.end_ms - now_ms));
     request_slot_cancel(&renewer->second);
     request_slot_cancel(&renewer->first);
-    warden_tell_lease(renewer->socket, renewer->lease.end_ms, renewer->lease.lease_ms);
+    warden_send_lease(renewer->socket, renewer->lease.end_ms, renewer->lease.lease_ms);
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
     char *server = g_strdup(endpoints_current(renewer->servers));
     endpoints_follow(renewer->servers, grant->leader); /* forwarding would triple the cost */
@@ -174,7 +174,7 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     uv_async_send(&renewer->notified);
     request->has_stalled_ms = silent_ms >= REPORTED_STALL_MS;
     request->stalled_ms = (int64_t)silent_ms;
-    if (has_stopped && !waits_any_uninterruptible()) warden_tell_hanging(renewer->socket);
+    if (has_stopped && !waits_any_uninterruptible()) warden_send_hanging(renewer->socket);
 }
 
 static void send_renewal(struct request_slot *slot)

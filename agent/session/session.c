@@ -293,7 +293,7 @@ static void session_send_reports(void *data)
     report.has_sequence = TRUE;
     report.sequence = ++session->report_sequence;
     report.children =
-        (Brood__ChildStatus **)(uintptr_t)reports_take(session->reports, &report.n_children);
+        (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports, &report.n_children);
     report.has_leaving = session->leaving;
     report.leaving = session->leaving;
     request_slot_send(slot, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS);

@@ -239,7 +239,7 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
 
 /* ---------------------------------------------------------------- the launch order */
 
-static void take_account(struct warden_start *start, const struct account *account)
+static void copy_account(struct warden_start *start, const struct account *account)
 {
     start->set_user = 1;
     start->uid = account->uid;
@@ -248,7 +248,7 @@ static void take_account(struct warden_start *start, const struct account *accou
     memcpy(start->groups, account->groups, account->group_count * sizeof start->groups[0]);
 }
 
-static void take_spec(struct warden_start *start, const Brood__ChildSpec *spec)
+static void copy_spec(struct warden_start *start, const Brood__ChildSpec *spec)
 {
     const Brood__Limits *limits = spec->limits;
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
@@ -351,8 +351,8 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->identity.epoch = assignment->epoch;
     start->identity.incarnation = status->incarnation;
     start->notify = notify_socket != NULL;
-    take_spec(start, spec);
-    if (is_another(spec->user, account)) take_account(start, account);
+    copy_spec(start, spec);
+    if (is_another(spec->user, account)) copy_account(start, account);
     bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);
     if (made) {

@@ -118,7 +118,7 @@ static void read_descriptors(struct port_owners *owners, const char *pid, unsign
     }
 }
 
-static void look(struct port_owners *owners)
+static void scan(struct port_owners *owners)
 {
     unsigned links = 0;
     int64_t began_us = g_get_monotonic_time();
@@ -163,7 +163,7 @@ static unsigned pid_of(struct port_owners *owners, gpointer inode)
 {
     if (g_get_monotonic_time() >= owners->fresh_until_us ||
         !g_hash_table_contains(owners->pids, inode))
-        look(owners);
+        scan(owners);
     if (!g_hash_table_contains(owners->pids, inode)) g_hash_table_insert(owners->pids, inode, NULL);
     return GPOINTER_TO_UINT(g_hash_table_lookup(owners->pids, inode));
 }
@@ -173,7 +173,7 @@ static gpointer socket_of(struct port_owners *owners, unsigned number)
 {
     unsigned long listening = listener_socket(number);
     if (listening != 0) return GSIZE_TO_POINTER(listening);
-    if (g_get_monotonic_time() >= owners->fresh_until_us) look(owners);
+    if (g_get_monotonic_time() >= owners->fresh_until_us) scan(owners);
     return g_hash_table_lookup(owners->sockets, GUINT_TO_POINTER(number));
 }
 

@@ -135,7 +135,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ids[0] = hear_id(pair[1]);
     order.type = "begin_handoff";
     order.data = &asked;
-    g_assert(channel_ask(channels, &order, answers, &refusal) != NULL);
+    g_assert(channel_request(channels, &order, answers, &refusal) != NULL);
     ids[1] = hear_id(pair[1]);
     say(pair[1], data, size, ids);
     close(pair[1]);

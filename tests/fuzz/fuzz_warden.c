@@ -391,9 +391,9 @@ void fuzz_seed(GPtrArray *corpus)
         add_start(input, "web", i % 2 == 0, i > 1);
         add_start(input, "db", true, i == 3);
         if (i % 2 == 1) add(input, EVENT_END, "xx", 2);
-        struct warden_ask_runner ask = {.header = {WARDEN_ASK_RUNNER, sizeof ask},
-                                        .identity = identity_of("runner"),
-                                        .request = RUNNER_RELOAD};
+        struct warden_runner_request ask = {.header = {WARDEN_RUNNER_REQUEST, sizeof ask},
+                                            .identity = identity_of("runner"),
+                                            .request = RUNNER_RELOAD};
         add_start(input, "runner", true, false);
         add(input, EVENT_MESSAGE, &ask, sizeof ask);
         add_stop(input, "runner", SIGTERM);

@@ -89,14 +89,14 @@ static void carry_out(struct rig *rig, struct rig_node *node,
         if (!rig->stubborn) end_process(rig, node, effect, &terminated);
         break;
     case EFFECT_REPORT: say(rig, node, effect->name); break;
-    case EFFECT_ASK_RUNNER:
+    case EFFECT_RUNNER_REQUEST:
     case EFFECT_EXTEND:
     case EFFECT_SIGNAL:
-    case EFFECT_HANDOFF_ASK:
-    case EFFECT_HANDOFF_GIVE:
+    case EFFECT_HANDOFF_REQUEST:
+    case EFFECT_HANDOFF_DELIVER:
     case EFFECT_REPORT_DEAD:
     case EFFECT_REPORT_STUCK:
-    case EFFECT_CONFLICT_ASK:
+    case EFFECT_CONFLICT_REQUEST:
     case EFFECT_SAVE:
     case EFFECT_FORGET:
     case EFFECT_CHECK: break;

@@ -17,14 +17,14 @@ START_TEST(a_child_ends_with_its_code)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "exit 7");
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     ck_assert_int_gt(started.started.pid, 0);
     ck_assert_int_ge(started.output[1], 0);
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "web");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     ck_assert_int_eq(exited.exited.code, 7);
     ck_assert_int_eq(exited.exited.signal, 0);
     ck_assert(!exited.exited.stopped && !exited.exited.fenced);
-    struct heard empty = rig_expect(rig, WARDEN_EMPTY, "web");
+    struct received empty = rig_expect(rig, WARDEN_EMPTY, "web");
     ck_assert_int_eq(empty.exited.code, 7);
     ck_assert_uint_eq(rig_count_cgroups(rig), 0);
     rig_free(rig);
@@ -36,7 +36,7 @@ START_TEST(a_signal_is_told_apart_from_a_code)
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "kill -9 $$");
     rig_expect(rig, WARDEN_STARTED, "web");
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "web");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     ck_assert_int_eq(exited.exited.code, -1);
     ck_assert_int_eq(exited.exited.signal, SIGKILL);
     rig_expect(rig, WARDEN_EMPTY, "web");
@@ -48,9 +48,9 @@ static void expect_not_started(const struct rig_child *child, enum warden_step s
 {
     struct rig *rig = rig_open();
     rig_start(rig, child);
-    struct heard heard = rig_expect(rig, WARDEN_NOT_STARTED, child->name);
-    ck_assert_uint_eq(heard.not_started.step, step);
-    ck_assert_int_eq(heard.not_started.error, error);
+    struct received received = rig_expect(rig, WARDEN_NOT_STARTED, child->name);
+    ck_assert_uint_eq(received.not_started.step, step);
+    ck_assert_int_eq(received.not_started.error, error);
     ck_assert_uint_eq(rig_count_cgroups(rig), 0);
     ck_assert(rig_is_silent(rig));
     rig_start_script(rig, child->name, "exit 0"); /* nothing of it is in the way */
@@ -101,7 +101,7 @@ START_TEST(a_child_has_a_clean_environment)
                                                    NULL},
                        .environment = (const char *[]){"MODE=prod", "PATH=/bin:/usr/bin", NULL},
                    });
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     char text[512], expected[512];
     rig_read(started.output[0], text, sizeof text);
     /* ls has 0, 1, 2 and the directory that it reads. */
@@ -123,7 +123,7 @@ START_TEST(a_child_becomes_its_user_for_good)
                   .uid = 65534,
                   .command = (const char *[]){"sh", "-c", "id -u; id -g; id -G; sleep 1000", NULL},
               });
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     for (int i = 0; i < 3; i++)
         ck_assert_int_eq(rig_read_number(started.output[0]), 65534);
     /* The change of user must not have undone the death signal. */
@@ -164,12 +164,12 @@ START_TEST(one_that_ignores_sigterm_and_forks_twice_is_gone_after_a_stop)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", STUBBORN);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     pid_t daemon = (pid_t)rig_read_number(started.output[0]);
     ck_assert(rig_is_alive(daemon));
     uint64_t asked_ms = rig_now_ms();
     rig_stop(rig, "web", SIGTERM, 200);
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "web");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     ck_assert_uint_ge(rig_now_ms() - asked_ms, 200);
     ck_assert_int_eq(exited.exited.signal, SIGKILL);
     ck_assert(exited.exited.stopped);
@@ -188,7 +188,7 @@ START_TEST(what_the_main_process_leaves_behind_is_killed)
     rig_start_script(rig, "web",
                      "setsid sh -c 'echo $$; sleep 1000' & read x < /proc/self/stat; "
                      "sleep 0.2; exit 3");
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     pid_t daemon = (pid_t)rig_read_number(started.output[0]);
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 3);
     rig_expect(rig, WARDEN_EMPTY, "web");
@@ -214,7 +214,7 @@ START_TEST(a_stop_can_kill_at_once_and_a_signal_can_be_sent)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "trap 'echo 5' HUP; echo 1; while :; do sleep 0.01; done");
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     ck_assert_int_eq(rig_read_number(started.output[0]), 1);
     struct warden_signal message = {.header = {WARDEN_SIGNAL, sizeof message},
                                     .identity = {.name = "web", .epoch = 1, .incarnation = 1},
@@ -238,7 +238,7 @@ START_TEST(cgroups_that_a_child_makes_go_with_it)
                  "setsid sleep 1000 & echo $!); sleep 1000",
                  rig->hello.cgroup);
         rig_start_script(rig, "web", script);
-        struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+        struct received started = rig_expect(rig, WARDEN_STARTED, "web");
         pid_t inner = (pid_t)rig_read_number(started.output[0]);
         kill(started.started.pid, SIGKILL);
         rig_expect(rig, WARDEN_EXITED, "web");
@@ -260,7 +260,7 @@ START_TEST(a_name_lives_once)
     rig_start(rig, &child); /* the same: told nothing new */
     child.epoch = 2;
     rig_start(rig, &child);
-    struct heard refused = rig_expect(rig, WARDEN_NOT_STARTED, "web");
+    struct received refused = rig_expect(rig, WARDEN_NOT_STARTED, "web");
     ck_assert_uint_eq(refused.not_started.identity.epoch, 2);
     ck_assert_uint_eq(refused.not_started.step, WARDEN_STEP_TABLE);
     ck_assert_int_eq(refused.not_started.error, EEXIST);
@@ -285,7 +285,7 @@ START_TEST(three_hundred_children_fit_into_little_memory)
                                            .command = (const char *[]){"sleep", "1000", NULL}});
     }
     for (unsigned i = 0; i < MANY; i++) {
-        struct heard started = rig_expect(rig, WARDEN_STARTED, NULL);
+        struct received started = rig_expect(rig, WARDEN_STARTED, NULL);
         pids[i] = started.started.pid;
         close(started.output[0]);
         close(started.output[1]);
@@ -296,11 +296,11 @@ START_TEST(three_hundred_children_fit_into_little_memory)
         kill(pids[i], SIGKILL);
     unsigned exited = 0, empty = 0;
     while (empty < MANY) {
-        struct heard heard;
-        ck_assert(rig_hear(rig, &heard));
-        if (heard.header.kind == WARDEN_EXITED) exited++;
-        if (heard.header.kind == WARDEN_EMPTY) empty++;
-        ck_assert_int_eq(heard.exited.signal, SIGKILL);
+        struct received received;
+        ck_assert(rig_receive(rig, &received));
+        if (received.header.kind == WARDEN_EXITED) exited++;
+        if (received.header.kind == WARDEN_EMPTY) empty++;
+        ck_assert_int_eq(received.exited.signal, SIGKILL);
         ck_assert_uint_le(empty, exited);
     }
     ck_assert_uint_eq(exited, MANY);
@@ -318,7 +318,7 @@ START_TEST(without_cgroups_a_session_is_the_containment)
     rig_start_script(rig, "web",
                      "trap '' TERM; sh -c 'sleep 1000; sleep 1' & echo $!; sleep 1000;"
                      " sleep 1000");
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     pid_t second = (pid_t)rig_read_number(started.output[0]);
     rig_stop(rig, "web", SIGTERM, 100);
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.signal, SIGKILL);

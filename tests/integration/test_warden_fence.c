@@ -25,7 +25,7 @@ static pid_t start_fenced(struct rig *rig, const char *name, bool fence, const c
                                        .ends_with_lease = fence,
                                        .shutdown_ms = -1,
                                        .command = command});
-    struct heard started = rig_expect(rig, WARDEN_STARTED, name);
+    struct received started = rig_expect(rig, WARDEN_STARTED, name);
     if (command == stubborn) ck_assert_int_eq(rig_read_number(started.output[0]), 1);
     return started.started.pid;
 }
@@ -44,7 +44,7 @@ START_TEST(the_fence_holds_while_the_agent_is_halted)
     ck_assert(rig_is_alive(held));
     kill(rig->relay, SIGCONT);
     /* Asked to end at end − T/10 − T/4, and killed at end − T/10. */
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "tame");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "tame");
     ck_assert_uint_ge(exited.exited.ended_ms, end_ms - LEASE_MS / 10 - LEASE_MS / 4);
     ck_assert_int_eq(exited.exited.signal, SIGTERM);
     ck_assert_uint_eq(exited.exited.fenced, 1);
@@ -74,10 +74,10 @@ START_TEST(the_fence_holds_while_there_is_no_agent)
     rig_await_death(wild);
     rig_await_agent(rig);
     ck_assert_uint_eq(rig->hello.lease_end_ms, end_ms);
-    struct heard child = rig_expect(rig, WARDEN_CHILD, "wild");
+    struct received child = rig_expect(rig, WARDEN_CHILD, "wild");
     ck_assert_uint_eq(child.child.ended, 1);
     rig_expect(rig, WARDEN_READY, NULL);
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "wild");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "wild");
     ck_assert_uint_eq(exited.exited.fenced, 1);
     ck_assert_uint_lt(exited.exited.ended_ms, end_ms + LATE_MS);
     rig_expect(rig, WARDEN_EMPTY, "wild");
@@ -113,8 +113,8 @@ START_TEST(the_fence_holds_while_the_warden_is_halted)
     kill(rig->warden, SIGCONT);
     /* Once more with another lease: the guardian is there still. */
     for (int i = 0; i < 3; i++) { /* EXITED, EMPTY and FENCED, in the order of signal and timer */
-        struct heard heard;
-        ck_assert(rig_hear(rig, &heard));
+        struct received received;
+        ck_assert(rig_receive(rig, &received));
     }
     end_ms = rig_now_ms() + LEASE_MS;
     rig_lease(rig, end_ms, LEASE_MS);
@@ -197,12 +197,12 @@ START_TEST(what_was_asked_for_before_a_halt_is_not_started_after_the_lease)
     while (rig_now_ms() < end_ms)
         usleep(10000);
     kill(rig->warden, SIGCONT);
-    struct heard heard;
+    struct received received;
     do {
-        ck_assert(rig_hear(rig, &heard));
-        ck_assert(heard.header.kind != WARDEN_STARTED);
-    } while (heard.header.kind != WARDEN_NOT_STARTED);
-    ck_assert_uint_eq(heard.not_started.step, WARDEN_STEP_LEASE);
+        ck_assert(rig_receive(rig, &received));
+        ck_assert(received.header.kind != WARDEN_STARTED);
+    } while (received.header.kind != WARDEN_NOT_STARTED);
+    ck_assert_uint_eq(received.not_started.step, WARDEN_STEP_LEASE);
     rig_free(rig);
 }
 END_TEST
@@ -291,7 +291,7 @@ START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
                                        .ends_with_lease = true,
                                        .shutdown_ms = 0,
                                        .command = undead});
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "undead");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "undead");
     pid_t keeper = (pid_t)rig_read_number(started.output[0]);
     rig_expect(rig, WARDEN_FENCED, NULL);
     rig_expect(rig, WARDEN_EXITED, "undead");
@@ -336,7 +336,7 @@ static void expect_refused(struct rig *rig, const char *name)
     rig_start(rig,
               &(struct rig_child){
                   .name = name, .ends_with_lease = true, .shutdown_ms = -1, .command = sleeper});
-    struct heard refused = rig_expect(rig, WARDEN_NOT_STARTED, name);
+    struct received refused = rig_expect(rig, WARDEN_NOT_STARTED, name);
     ck_assert_uint_eq(refused.not_started.step, WARDEN_STEP_LEASE);
 }
 

@@ -57,10 +57,10 @@ START_TEST(one_that_takes_more_memory_than_it_may_dies_of_that_and_it_is_said)
 {
     struct rig *rig = rig_open();
     start_limited(rig, EATER, 64 * MEBIBYTE, 0, 0);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     uint8_t force = started.started.limits[WARDEN_MEMORY];
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "web");
-    struct heard empty = rig_expect(rig, WARDEN_EMPTY, "web");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
+    struct received empty = rig_expect(rig, WARDEN_EMPTY, "web");
     ck_assert(force == WARDEN_CGROUP1 || force == WARDEN_CGROUP2 || force == WARDEN_RLIMIT);
     ck_assert_uint_eq(started.started.limits[WARDEN_CPU], WARDEN_UNLIMITED);
     if (force == WARDEN_RLIMIT) {
@@ -79,7 +79,7 @@ START_TEST(who_is_killed_by_others_is_not_said_to_be_out_of_memory)
     struct rig *rig = rig_open();
     start_limited(rig, "kill -9 $$", 64 * MEBIBYTE, 0, 0);
     rig_expect(rig, WARDEN_STARTED, "web");
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "web");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     ck_assert_int_eq(exited.exited.signal, SIGKILL);
     ck_assert_uint_eq(exited.exited.oom, WARDEN_OOM_NONE);
     rig_free(rig);
@@ -90,7 +90,7 @@ START_TEST(one_has_as_many_processes_as_it_may)
 {
     struct rig *rig = rig_open();
     start_limited(rig, "for i in 1 2 3 4 5 6 7 8; do sleep 1000 & done; sleep 1000", 0, 0, 4);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     uint8_t force = started.started.limits[WARDEN_PIDS];
     if (force == WARDEN_CGROUP1 || force == WARDEN_CGROUP2) {
         /* dash gives up when it cannot fork. */
@@ -115,7 +115,7 @@ START_TEST(limits_are_in_force_before_its_program_is_executed)
              " %s/web.1.1/cgroup.procs 2>/dev/null || echo 0; sleep 1000",
              memory, pids, memory);
     start_limited(rig, script, 64 * MEBIBYTE, 500, 30);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     long limit = rig_read_number(started.output[0]), most = rig_read_number(started.output[0]);
     long self = rig_read_number(started.output[0]), is_in = rig_read_number(started.output[0]);
     ck_assert_int_eq(self, started.started.pid);
@@ -141,7 +141,7 @@ START_TEST(a_limit_keeps_no_stop_from_killing_all_of_a_child)
     struct rig *rig = rig_open();
     start_limited(rig, "trap '' TERM; (setsid sh -c 'echo $$; sleep 1000' &); sleep 1000",
                   64 * MEBIBYTE, 100, 50);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     pid_t daemon = (pid_t)rig_read_number(started.output[0]);
     rig_stop(rig, "web", SIGTERM, 100);
     rig_expect(rig, WARDEN_EXITED, "web");
@@ -206,7 +206,7 @@ START_TEST(without_cgroups_the_addresses_are_limited)
     struct rig *rig = rig_new_weak();
     rig_await_ready(rig);
     start_limited(rig, "ulimit -v; sleep 1000", 512 * MEBIBYTE, 0, 0);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     long limit = rig_read_number(started.output[0]);
     if (started.started.limits[WARDEN_MEMORY] == WARDEN_RLIMIT) ck_assert_int_eq(limit, 512 * 1024);
     rig_stop(rig, "web", 0, 0);

@@ -19,7 +19,7 @@ START_TEST(output_and_children_survive_the_agent)
     rig_start_script(rig, "web",
                      "echo before; read x < /proc/self/stat; sleep 0.3; echo between; "
                      "echo fault >&2; sleep 1000");
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     char text[64];
     rig_read(started.output[0], text, 8);
     ck_assert_str_eq(text, "before\n");
@@ -29,7 +29,7 @@ START_TEST(output_and_children_survive_the_agent)
     rig_await_agent(rig);
     ck_assert_uint_eq(rig->hello.agent_starts, 1);
     ck_assert_uint_eq(rig->hello.child_count, 1);
-    struct heard child = rig_expect(rig, WARDEN_CHILD, "web");
+    struct received child = rig_expect(rig, WARDEN_CHILD, "web");
     ck_assert_int_eq(child.child.pid, started.started.pid);
     ck_assert_uint_eq(child.child.started_ms, started.started.started_ms);
     ck_assert(child.child.exec_done && !child.child.ended && !child.child.stopping);
@@ -61,7 +61,7 @@ START_TEST(a_channel_outlives_the_agent)
                                            "while read -r line <&3; do"
                                            " echo heard $line >&3; done; echo gone",
                                            NULL}});
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     ck_assert_int_ge(started.channel, 0);
     ck_assert_int_eq(rig_read_number(started.output[0]), 4); /* 0, 1, 2 and the channel */
     ck_assert_int_eq(write(started.channel, "first\n", 6), 6);
@@ -71,7 +71,7 @@ START_TEST(a_channel_outlives_the_agent)
     close(started.channel);
     rig_lose_agent(rig);
     rig_await_agent(rig);
-    struct heard child = rig_expect(rig, WARDEN_CHILD, "web");
+    struct received child = rig_expect(rig, WARDEN_CHILD, "web");
     ck_assert_int_ge(child.channel, 0);
     ck_assert_int_eq(write(child.channel, "ond\n", 4), 4);
     rig_read(child.channel, text, sizeof "heard second\n");
@@ -100,7 +100,7 @@ START_TEST(the_next_agent_learns_what_ended_unheard)
     struct rig *rig = rig_open();
     rig_start_script(rig, "web",
                      "trap 'echo last words; exit 6' TERM; echo 1; while :; do sleep 0.01; done");
-    struct heard web = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received web = rig_expect(rig, WARDEN_STARTED, "web");
     ck_assert_int_eq(rig_read_number(web.output[0]), 1);
     close(web.output[0]);
     rig_start_script(rig, "db", "sleep 1000");
@@ -114,7 +114,7 @@ START_TEST(the_next_agent_learns_what_ended_unheard)
     rig_await_agent(rig);
     char text[64];
     for (int i = 0; i < 2; i++) {
-        struct heard child = rig_expect(rig, WARDEN_CHILD, i == 0 ? "web" : "db");
+        struct received child = rig_expect(rig, WARDEN_CHILD, i == 0 ? "web" : "db");
         ck_assert_uint_eq(child.child.ended, 1);
         if (i == 1) continue;
         rig_read(child.output[0], text, sizeof text);
@@ -136,7 +136,7 @@ START_TEST(the_next_agent_learns_what_ended_unheard)
     rig_expect(rig, WARDEN_NOT_STARTED, "db");
     rig_lose_agent(rig);
     rig_await_agent(rig);
-    struct heard child = rig_expect(rig, WARDEN_CHILD, "db");
+    struct received child = rig_expect(rig, WARDEN_CHILD, "db");
     ck_assert_uint_eq(child.child.identity.incarnation, 2);
     ck_assert(child.child.ended && !child.child.exec_done);
     rig_expect(rig, WARDEN_READY, NULL);
@@ -165,7 +165,7 @@ START_TEST(an_agent_that_does_not_listen_loses_nothing)
 {
     struct rig *rig = rig_open();
     static char buffer[4096] __attribute__((aligned(8)));
-    static uint8_t heard_kinds[BACKLOG];
+    static uint8_t received_kinds[BACKLOG];
     unsigned sent = 0, ended = 0;
     bool full = false;
     while (ended < BACKLOG) {
@@ -181,26 +181,26 @@ START_TEST(an_agent_that_does_not_listen_loses_nothing)
             sent++;
         }
         full |= sent < BACKLOG;
-        struct heard heard;
-        ck_assert(rig_hear(rig, &heard));
-        if (heard.output[0] >= 0) close(heard.output[0]);
-        if (heard.output[1] >= 0) close(heard.output[1]);
-        unsigned i = (unsigned)strtoul(heard.about.identity.name + 1, NULL, 10);
+        struct received received;
+        ck_assert(rig_receive(rig, &received));
+        if (received.output[0] >= 0) close(received.output[0]);
+        if (received.output[1] >= 0) close(received.output[1]);
+        unsigned i = (unsigned)strtoul(received.about.identity.name + 1, NULL, 10);
         ck_assert_uint_lt(i, BACKLOG);
         /* In order, each once: STARTED, EXITED, EMPTY; or NOT_STARTED alone. */
-        switch (heard.header.kind) {
-        case WARDEN_STARTED: ck_assert_uint_eq(heard_kinds[i]++, 0); break;
-        case WARDEN_EXITED: ck_assert_uint_eq(heard_kinds[i]++, 1); break;
-        case WARDEN_EMPTY: ck_assert_uint_eq(heard_kinds[i]++, 2); break;
+        switch (received.header.kind) {
+        case WARDEN_STARTED: ck_assert_uint_eq(received_kinds[i]++, 0); break;
+        case WARDEN_EXITED: ck_assert_uint_eq(received_kinds[i]++, 1); break;
+        case WARDEN_EMPTY: ck_assert_uint_eq(received_kinds[i]++, 2); break;
         case WARDEN_NOT_STARTED:
-            ck_assert_uint_eq(heard_kinds[i], 0);
+            ck_assert_uint_eq(received_kinds[i], 0);
             ck_assert_uint_eq(i % 3, 0);
-            heard_kinds[i] = 4;
+            received_kinds[i] = 4;
             break;
-        default: ck_abort_msg("message %u", heard.header.kind);
+        default: ck_abort_msg("message %u", received.header.kind);
         }
-        if (heard_kinds[i] == 3) ck_assert_uint_ne(i % 3, 0);
-        if (heard_kinds[i] >= 3) ended++;
+        if (received_kinds[i] == 3) ck_assert_uint_ne(i % 3, 0);
+        if (received_kinds[i] >= 3) ended++;
     }
     ck_assert(full);
     rig_free(rig);
@@ -229,7 +229,7 @@ START_TEST(children_die_with_the_warden_and_the_next_one_clears_up)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", WITH_DAEMON);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     pid_t daemon = (pid_t)rig_read_number(started.output[0]);
     if (!rig->hello.weak) {
         /* The warden is halted, or it would start another one. */
@@ -239,8 +239,8 @@ START_TEST(children_die_with_the_warden_and_the_next_one_clears_up)
     lose_warden(rig);
     rig_await_death(started.started.pid); /* by itself: nobody clears up yet */
     ck_assert(rig_is_alive(daemon));
-    struct heard none;
-    ck_assert(!rig_hear(rig, &none)); /* the agent sees the end of the socket */
+    struct received none;
+    ck_assert(!rig_receive(rig, &none)); /* the agent sees the end of the socket */
     rig_lose_agent(rig);
     rig_start_warden(rig);
     rig_await_ready(rig);
@@ -258,7 +258,7 @@ START_TEST(nothing_survives_warden_and_agent_though_nobody_comes_after_them)
     struct rig *rig = rig_open();
     if (!rig->hello.weak) {
         rig_start_script(rig, "web", WITH_DAEMON);
-        struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+        struct received started = rig_expect(rig, WARDEN_STARTED, "web");
         pid_t daemon = (pid_t)rig_read_number(started.output[0]);
         pid_t guardian = await_guardian(rig, 0);
         if (!SANITIZED) ck_assert_int_lt(rig_memory_kib(guardian, "RssAnon"), 300);
@@ -281,7 +281,7 @@ START_TEST(a_guardian_that_dies_is_replaced)
     struct rig *rig = rig_open();
     if (!rig->hello.weak) {
         rig_start_script(rig, "web", WITH_DAEMON);
-        struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+        struct received started = rig_expect(rig, WARDEN_STARTED, "web");
         pid_t daemon = (pid_t)rig_read_number(started.output[0]);
         pid_t first = await_guardian(rig, 0);
         kill(first, SIGKILL);

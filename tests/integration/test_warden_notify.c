@@ -32,7 +32,7 @@ static void start(struct rig *rig, const char *name, const char *const *variable
 }
 
 /* As a process of the child would. */
-static bool say(const char *text)
+static bool send_notification(const char *text)
 {
     const char *name = strchr(variable, '@') + 1;
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -45,7 +45,7 @@ static bool say(const char *text)
     return sent;
 }
 
-static void expect_said(int descriptor, const char *text)
+static void expect_notification(int descriptor, const char *text)
 {
     union {
         struct cmsghdr header;
@@ -70,24 +70,24 @@ START_TEST(what_is_said_while_there_is_no_agent_waits_for_the_next)
 {
     struct rig *rig = rig_open();
     start(rig, "web", environment("waits"));
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     int first = rig_expect(rig, WARDEN_NOTIFY, "web").output[0];
-    ck_assert(say("READY=0"));
-    expect_said(first, "READY=0");
+    ck_assert(send_notification("READY=0"));
+    expect_notification(first, "READY=0");
     char bytes[8];
     ck_assert_int_eq(recv(first, bytes, sizeof bytes, 0), -1); /* it does not block */
     ck_assert_int_eq(errno, EAGAIN);
     close(first);
     rig_lose_agent(rig);
-    ck_assert(say("READY=1"));
+    ck_assert(send_notification("READY=1"));
     rig_await_ready(rig);
     int second = rig_expect(rig, WARDEN_NOTIFY, "web").output[0];
-    expect_said(second, "READY=1");
+    expect_notification(second, "READY=1");
     close(second);
     kill(started.started.pid, SIGKILL);
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
-    ck_assert(!say("READY=1")); /* with its process the socket goes */
+    ck_assert(!send_notification("READY=1")); /* with its process the socket goes */
     rig_free(rig);
 }
 END_TEST
@@ -102,16 +102,16 @@ START_TEST(a_socket_that_cannot_be_made_is_a_start_that_failed)
     const char *const *bad[] = {none, path, (const char *const[]){name, NULL}};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         start(rig, "web", bad[i]);
-        struct heard heard = rig_expect(rig, WARDEN_NOT_STARTED, "web");
-        ck_assert_uint_eq(heard.not_started.step, WARDEN_STEP_NOTIFY);
-        ck_assert_int_eq(heard.not_started.error, EINVAL);
+        struct received received = rig_expect(rig, WARDEN_NOT_STARTED, "web");
+        ck_assert_uint_eq(received.not_started.step, WARDEN_STEP_NOTIFY);
+        ck_assert_int_eq(received.not_started.error, EINVAL);
     }
     start(rig, "web", environment("taken"));
     rig_expect(rig, WARDEN_STARTED, "web");
     close(rig_expect(rig, WARDEN_NOTIFY, "web").output[0]);
     start(rig, "db", environment("taken"));
-    struct heard heard = rig_expect(rig, WARDEN_NOT_STARTED, "db");
-    ck_assert_int_eq(heard.not_started.error, EADDRINUSE);
+    struct received received = rig_expect(rig, WARDEN_NOT_STARTED, "db");
+    ck_assert_int_eq(received.not_started.error, EADDRINUSE);
     rig_free(rig);
 }
 END_TEST

@@ -18,9 +18,9 @@ START_TEST(no_child_waits_for_an_agent_that_does_not_read)
     char text[40000];
     rig_start_script(rig, "web",
                      "head -c 500000 /dev/zero; head -c 500000 /dev/zero >&2; echo end");
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     rig_await_death(started.started.pid);
-    struct heard lost = rig_expect(rig, WARDEN_LOST, "web");
+    struct received lost = rig_expect(rig, WARDEN_LOST, "web");
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
     uint64_t read_bytes = 0;
@@ -69,7 +69,7 @@ START_TEST(a_pipe_that_is_held_does_not_stop_the_warden)
     struct rig *rig = rig_open();
     char text[8];
     rig_start_script(rig, "web", "head -c 60000 /dev/zero; echo end >&2; sleep 1000");
-    struct heard web = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received web = rig_expect(rig, WARDEN_STARTED, "web");
     rig_read(web.output[1], text, sizeof "end\n");
     pid_t holder = hold_pipe(web.output[0]);
     if (holder != 0) {

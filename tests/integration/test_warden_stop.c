@@ -31,10 +31,10 @@ static void expect_line(int output, const char *expected)
 static void the_worker_of_a_script_has_time(struct rig *rig)
 {
     start(rig, WORKER "; echo script", PATIENT_MS);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
     rig_stop(rig, "web", SIGTERM, PATIENT_MS);
-    struct heard exited = rig_expect(rig, WARDEN_EXITED, "web");
+    struct received exited = rig_expect(rig, WARDEN_EXITED, "web");
     ck_assert_int_eq(exited.exited.signal, SIGTERM);
     ck_assert_uint_ge(exited.exited.left, 1);
     ck_assert_ptr_nonnull(strstr(exited.exited.left_names, "(pid "));
@@ -61,10 +61,10 @@ START_TEST(what_is_left_after_a_good_end_has_time_too)
 {
     struct rig *rig = rig_open();
     start(rig, WORKER " & sleep 0.3; exit 0", PATIENT_MS);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     ck_assert_uint_ge(rig_expect(rig, WARDEN_EXITED, "web").exited.left, 1);
     expect_line(started.output[0], "up\nsaved\n");
-    ck_assert_int_eq(rig_expect(rig, WARDEN_EMPTY, "web").exited.asked, SIGTERM);
+    ck_assert_int_eq(rig_expect(rig, WARDEN_EMPTY, "web").exited.sent_signal, SIGTERM);
     rig_free(rig);
 }
 END_TEST
@@ -74,7 +74,7 @@ START_TEST(who_was_not_asked_by_the_main_process_is_asked_before_the_kill)
 {
     struct rig *rig = rig_open();
     start(rig, "trap 'echo trap; exit 0' TERM; " WORKER, PATIENT_MS);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
     rig_stop(rig, "web", SIGTERM, 4000);
     expect_line(started.output[0], "saved\ntrap\n");
@@ -103,13 +103,13 @@ START_TEST(one_that_takes_too_long_is_killed_and_that_is_told)
     struct rig *rig = rig_open();
     start(rig, "trap 'sleep 1000; echo saved' TERM; echo up; while :; do sleep 0.05; done",
           PATIENT_MS);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
     rig_stop(rig, "web", SIGTERM, 600);
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.signal, SIGKILL);
-    struct heard empty = rig_expect(rig, WARDEN_EMPTY, "web");
+    struct received empty = rig_expect(rig, WARDEN_EMPTY, "web");
     ck_assert_uint_eq(empty.exited.late, 1);
-    ck_assert_int_eq(empty.exited.asked, SIGTERM);
+    ck_assert_int_eq(empty.exited.sent_signal, SIGTERM);
     ck_assert_int_eq(empty.exited.limit_ms, 600);
     rig_free(rig);
 }
@@ -119,7 +119,7 @@ START_TEST(a_stop_can_be_given_more_time_and_then_less)
 {
     struct rig *rig = rig_open();
     start(rig, "trap 'echo asked' TERM; echo up; while :; do sleep 0.05; done", PATIENT_MS);
-    struct heard started = rig_expect(rig, WARDEN_STARTED, "web");
+    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
     rig_stop(rig, "web", SIGTERM, 1500);
     struct warden_stop more = {.header = {.kind = WARDEN_STOP, .size = sizeof more},

@@ -35,7 +35,7 @@ static void pause_ms(long ms)
 
 static int relay_line = -1;
 
-static void tell_of_leave(int number)
+static void report_leave(int number)
 {
     (void)number;
     ssize_t ignored = write(relay_line, "L", 1);
@@ -67,7 +67,7 @@ void rig_main(int argc, char **argv)
     snprintf(address.sun_path, sizeof address.sun_path, "%s", argv[2]);
     relay_line = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (connect(relay_line, (struct sockaddr *)&address, sizeof address) != 0) _exit(1);
-    signal(SIGINT, tell_of_leave);
+    signal(SIGINT, report_leave);
     send_socket(relay_line, WARDEN_SOCKET_FD);
     char byte;
     while (read(relay_line, &byte, 1) < 0 && errno == EINTR) {}
@@ -234,8 +234,8 @@ static void await_relay(struct rig *rig)
 void rig_await_agent(struct rig *rig)
 {
     await_relay(rig);
-    struct heard heard = rig_expect(rig, WARDEN_HELLO, NULL);
-    rig->hello = heard.hello;
+    struct received received = rig_expect(rig, WARDEN_HELLO, NULL);
+    rig->hello = received.hello;
     ck_assert_uint_eq(rig->hello.protocol, WARDEN_PROTOCOL);
 }
 
@@ -243,13 +243,13 @@ void rig_await_ready(struct rig *rig)
 {
     rig_await_agent(rig);
     for (rig->listed = 0;; rig->listed++) {
-        struct heard heard;
-        ck_assert(rig_hear(rig, &heard));
-        if (heard.header.kind == WARDEN_READY) break;
-        ck_assert_uint_eq(heard.header.kind, WARDEN_CHILD);
-        if (heard.output[0] >= 0) close(heard.output[0]);
-        if (heard.output[1] >= 0) close(heard.output[1]);
-        if (heard.channel >= 0) close(heard.channel);
+        struct received received;
+        ck_assert(rig_receive(rig, &received));
+        if (received.header.kind == WARDEN_READY) break;
+        ck_assert_uint_eq(received.header.kind, WARDEN_CHILD);
+        if (received.output[0] >= 0) close(received.output[0]);
+        if (received.output[1] >= 0) close(received.output[1]);
+        if (received.channel >= 0) close(received.channel);
     }
     ck_assert_uint_eq(rig->listed, rig->hello.child_count);
 }
@@ -343,46 +343,47 @@ void rig_lease(struct rig *rig, uint64_t end_ms, uint64_t lease_ms)
     rig_send(rig, &lease, sizeof lease);
 }
 
-bool rig_hear(struct rig *rig, struct heard *heard)
+bool rig_receive(struct rig *rig, struct received *received)
 {
     await_readable(rig->socket);
-    memset(heard, 0, sizeof *heard);
-    heard->output[0] = heard->output[1] = heard->channel = -1;
+    memset(received, 0, sizeof *received);
+    received->output[0] = received->output[1] = received->channel = -1;
     union {
         struct cmsghdr header;
         char space[CMSG_SPACE(3 * sizeof(int))];
     } control;
-    struct iovec part = {.iov_base = heard, .iov_len = offsetof(struct heard, output)};
+    struct iovec part = {.iov_base = received, .iov_len = offsetof(struct received, output)};
     struct msghdr header = {.msg_iov = &part,
                             .msg_iovlen = 1,
                             .msg_control = &control,
                             .msg_controllen = sizeof control};
     ssize_t size = recvmsg(rig->socket, &header, MSG_CMSG_CLOEXEC);
     if (size <= 0) return false;
-    if (heard->header.kind == WARDEN_PING) return rig_hear(rig, heard);
-    ck_assert_uint_eq(heard->header.size, size);
+    if (received->header.kind == WARDEN_PING) return rig_receive(rig, received);
+    ck_assert_uint_eq(received->header.size, size);
     ck_assert_int_eq(header.msg_flags & (MSG_TRUNC | MSG_CTRUNC), 0);
     if (CMSG_FIRSTHDR(&header) != NULL) {
         int descriptors[3] = {-1, -1, -1};
         size_t size_given = control.header.cmsg_len - CMSG_LEN(0);
-        bool is_notify = heard->header.kind == WARDEN_NOTIFY;
+        bool is_notify = received->header.kind == WARDEN_NOTIFY;
         ck_assert_uint_ge(size_given, (is_notify ? 1 : 2) * sizeof(int));
         ck_assert_uint_le(size_given, (is_notify ? 1 : 3) * sizeof(int));
         memcpy(descriptors, CMSG_DATA(&control.header), size_given);
-        memcpy(heard->output, descriptors, sizeof heard->output);
-        heard->channel = descriptors[2];
+        memcpy(received->output, descriptors, sizeof received->output);
+        received->channel = descriptors[2];
     }
     return true;
 }
 
-struct heard rig_expect(struct rig *rig, enum warden_message_kind kind, const char *name)
+struct received rig_expect(struct rig *rig, enum warden_message_kind kind, const char *name)
 {
-    struct heard heard;
-    ck_assert_msg(rig_hear(rig, &heard), "the socket was closed, not message %d sent", (int)kind);
-    ck_assert_msg(heard.header.kind == (uint32_t)kind, "message %u came, not %d", heard.header.kind,
+    struct received received;
+    ck_assert_msg(rig_receive(rig, &received), "the socket was closed, not message %d sent",
                   (int)kind);
-    if (name != NULL) ck_assert_str_eq(heard.about.identity.name, name);
-    return heard;
+    ck_assert_msg(received.header.kind == (uint32_t)kind, "message %u came, not %d",
+                  received.header.kind, (int)kind);
+    if (name != NULL) ck_assert_str_eq(received.about.identity.name, name);
+    return received;
 }
 
 bool rig_is_silent(struct rig *rig)

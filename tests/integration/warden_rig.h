@@ -23,7 +23,7 @@ struct rig {
     unsigned listed; /* how many WARDEN_CHILD came before READY */
 };
 
-struct heard {
+struct received {
     union {
         struct warden_header header;
         struct warden_identity_message {
@@ -90,9 +90,9 @@ bool rig_try_send(struct rig *rig, const void *message, size_t size);
 void rig_send(struct rig *rig, const void *message, size_t size);
 
 /* The next message; the test fails when none comes in time. False: the socket was closed. */
-bool rig_hear(struct rig *rig, struct heard *heard);
+bool rig_receive(struct rig *rig, struct received *received);
 /* The next message must be of that kind, and about `name` when that is not NULL. */
-struct heard rig_expect(struct rig *rig, enum warden_message_kind kind, const char *name);
+struct received rig_expect(struct rig *rig, enum warden_message_kind kind, const char *name);
 bool rig_is_silent(struct rig *rig);
 
 uint64_t rig_now_ms(void);

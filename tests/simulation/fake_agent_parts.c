@@ -62,8 +62,8 @@ char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint3
     return NULL;
 }
 
-void logs_tell_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
-                    uint64_t bytes)
+void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
+                      uint64_t bytes)
 {
     (void)logs;
     (void)name;
@@ -165,7 +165,7 @@ void child_checks_set_cgroup(struct child_checks *checks, const char *path)
     (void)path;
 }
 
-void child_checks_look(struct child_checks *checks, const char *name)
+void child_checks_update(struct child_checks *checks, const char *name)
 {
     (void)checks;
     g_error("what is there to be checked of '%s'?", name);
@@ -250,23 +250,23 @@ static void dispatch(const struct warden_link_hooks *hooks, const void *message)
     }
 }
 
-struct heard {
+struct received {
     struct agent_node *node;
     const void *message;
 };
 
 static void hear(void *data)
 {
-    const struct heard *heard = data;
-    if (heard->node->hooks != NULL) dispatch(heard->node->hooks, heard->message);
+    const struct received *received = data;
+    if (received->node->hooks != NULL) dispatch(received->node->hooks, received->message);
 }
 
 static void on_message(void *data, const void *message, size_t size)
 {
     struct agent_node *node = data;
-    struct heard heard = {node, message};
+    struct received received = {node, message};
     (void)size;
-    if (node->running != NULL) loop_turn(&node->running->loop, hear, &heard);
+    if (node->running != NULL) loop_turn(&node->running->loop, hear, &received);
 }
 
 static struct agent_node *node_of_link(struct warden_link *link)
@@ -341,8 +341,8 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     return tell(link, bytes->data, bytes->len, error);
 }
 
-bool warden_link_ask_runner(struct warden_link *link, const struct warden_identity *identity,
-                            enum runner_request request, int32_t value, GError **error)
+bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
+                                enum runner_request request, int32_t value, GError **error)
 {
     (void)link, (void)request, (void)value, (void)error;
     g_error("'%s' has a runner, which is not simulated", identity->name);
@@ -391,7 +391,7 @@ static struct agent_node *node_of_socket(int socket)
     return node_of_process(world_current());
 }
 
-void warden_tell_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
+void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
 {
     struct agent_node *node = node_of_socket(socket);
     struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
@@ -406,7 +406,7 @@ static void kill_hanging(void *data)
     node_kill_agent(((struct agent_node *)data)->number);
 }
 
-void warden_tell_hanging(int socket)
+void warden_send_hanging(int socket)
 {
     struct agent_node *node = node_of_socket(socket);
     world_in(60, &node->warden, kill_hanging, NULL, node);
@@ -437,7 +437,7 @@ bool warden_link_shutdown(struct warden_link *link, GError **error)
 
 struct stop_listener {
     uv_signal_t signal;
-    stop_signal_function *heard;
+    stop_signal_function *received;
     void *data;
 };
 
@@ -446,7 +446,7 @@ static void on_stop_signal(uv_signal_t *signal, int number)
 {
     const struct stop_listener *listener = signal->data;
     (void)number;
-    listener->heard(true, listener->data);
+    listener->received(true, listener->data);
 }
 
 static void free_stop_listener(uv_handle_t *handle)
@@ -454,10 +454,10 @@ static void free_stop_listener(uv_handle_t *handle)
     g_free(handle->data);
 }
 
-void stop_signal_open(uv_loop_t *loop, stop_signal_function *heard, void *data)
+void stop_signal_open(uv_loop_t *loop, stop_signal_function *received, void *data)
 {
     struct stop_listener *listener = g_new0(struct stop_listener, 1);
-    listener->heard = heard;
+    listener->received = received;
     listener->data = data;
     uv_signal_init(loop, &listener->signal);
     listener->signal.data = listener;

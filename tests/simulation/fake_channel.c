@@ -145,8 +145,8 @@ struct channel_call *channel_send(struct channels *channels, const struct channe
     return call;
 }
 
-struct channel_call *channel_ask(struct channels *channels, const struct channel_order *order,
-                                 const char *const *answers, enum channel_outcome *refusal)
+struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,
+                                     const char *const *answers, enum channel_outcome *refusal)
 {
     static const char *const types[] = {"resume",  "resume", "resume", "resume", "resume",
                                         "restart", "ignore", "",       "resume", "resume"};

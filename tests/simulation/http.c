@@ -59,7 +59,7 @@ static void arrive(void *data)
     struct server *server = server_get(arrival->server);
     if (!server->process.alive) {
         struct answer none = {.status = 0};
-        http_answer(arrival->request, server->network, &none);
+        http_respond(arrival->request, server->network, &none);
         g_free(arrival);
         return;
     }
@@ -111,7 +111,7 @@ static void take_reply(void *data)
     reply_free(reply);
 }
 
-void http_answer(struct request *request, unsigned machine, const struct answer *answer)
+void http_respond(struct request *request, unsigned machine, const struct answer *answer)
 {
     struct reply *reply = g_new(struct reply, 1);
     *reply = (struct reply){request, *answer};

@@ -43,7 +43,7 @@ void request_free(struct request *request);
 void http_send(struct request *request, unsigned server);
 /* Called as the server: sends the answer and frees the request. Takes ownership of
  * `answer.text`. */
-void http_answer(struct request *request, unsigned server_machine, const struct answer *answer);
+void http_respond(struct request *request, unsigned server_machine, const struct answer *answer);
 
 /* The number of the server in "http://s2:80/v1/…", and the path after it. 0: it is none. */
 unsigned http_server_of(const char *url, const char **path);

@@ -67,7 +67,7 @@ static void read_everywhere(void)
 static void answer(struct server *server, struct request *request, unsigned status, char *text)
 {
     struct answer given = {.status = status, .text = text};
-    http_answer(request, server->network, &given);
+    http_respond(request, server->network, &given);
 }
 
 static void answer_fault(struct server *server, struct request *request, const struct fault *fault,
@@ -77,7 +77,7 @@ static void answer_fault(struct server *server, struct request *request, const s
                            .fault = fault->code,
                            .revision = revision,
                            .text = g_strdup_printf("{\"detail\":\"%s\"}", fault->detail)};
-    http_answer(request, server->network, &given);
+    http_respond(request, server->network, &given);
 }
 
 static void refuse(struct server *server, struct request *request, enum fault_code code,
@@ -145,7 +145,7 @@ static void on_done(struct operation *operation)
             .revision = result->revision,
             .created = result->created,
             .text = g_strdup_printf("{\"index\":%" G_GUINT64_FORMAT "}", result->revision)};
-        http_answer(pending->request, server->network, &given);
+        http_respond(pending->request, server->network, &given);
         if (result->revision % 4 == 0) read_everywhere();
     }
     apply_result_clear(&operation->result);
@@ -341,7 +341,7 @@ static void passed_answered(void *data, const struct answer *given)
         copy.status = 503;
         copy.fault = FAULT_NO_LEADER;
     }
-    http_answer(passed->request, passed->server->network, &copy);
+    http_respond(passed->request, passed->server->network, &copy);
     g_free(passed);
 }
 

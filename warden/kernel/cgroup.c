@@ -13,7 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define CLEAR_COMPLAINT_MS 5000
+#define CLEAR_WARNING_MS 5000
 #define ENTRY_SIZE 128 /* fenced/name.epoch.incarnation, and the name of a file in it */
 
 /* The leaf that the warden enters so that controllers can be enabled. Older wardens use this
@@ -122,7 +122,7 @@ static bool kill_and_wait(const char *path, int watch, int interrupt)
     while (cgroup_is_populated(watch)) {
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
-        if (poll(polled, 2, CLEAR_COMPLAINT_MS) == 0)
+        if (poll(polled, 2, CLEAR_WARNING_MS) == 0)
             log_warning("waiting still for the processes in %s to die", path);
         if (polled[1].revents != 0) return false;
     }

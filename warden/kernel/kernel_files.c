@@ -29,10 +29,10 @@ void kernel_tree_each_directory(int at, bool (*visit)(int at, const char *name, 
     }
 }
 
-static bool take_name(int at, const char *name, void *taken)
+static bool copy_name(int at, const char *name, void *copy)
 {
     (void)at;
-    snprintf(taken, NAME_MAX + 1, "%s", name);
+    snprintf(copy, NAME_MAX + 1, "%s", name);
     return false;
 }
 
@@ -42,7 +42,7 @@ static bool first_directory(int at, const char *path, char name[static NAME_MAX 
     int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
     name[0] = '\0';
-    kernel_tree_each_directory(directory, take_name, name);
+    kernel_tree_each_directory(directory, copy_name, name);
     close(directory);
     return name[0] != '\0';
 }

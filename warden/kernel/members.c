@@ -96,7 +96,7 @@ void members_signal(const struct process *process, int number, uint64_t before_m
     find(process, DEPTH_MAX);
     for (size_t i = 0; i < count; i++)
         if (members[i] != process->pid &&
-            was_started_before(members[i], before_ms, process->end->asked_last_pid))
+            was_started_before(members[i], before_ms, process->end->stop_last_pid))
             kill(members[i], number);
 }
 

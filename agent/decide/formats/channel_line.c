@@ -72,7 +72,7 @@ static void keep(struct channel_reader *reader, const char *bytes, size_t size)
 }
 
 void channel_reader_feed(struct channel_reader *reader, const char *bytes, size_t size,
-                         bool (*take)(const char *text, size_t size, void *data), void *data)
+                         bool (*handle_line)(const char *text, size_t size, void *data), void *data)
 {
     const char *end = bytes + size;
     while (bytes < end) {
@@ -82,8 +82,8 @@ void channel_reader_feed(struct channel_reader *reader, const char *bytes, size_
         bytes = newline + 1;
         bool wanted = !reader->skipping && reader->rest->len > 0;
         reader->skipping = false;
-        bool goes_on = !wanted || take(reader->rest->str, reader->rest->len, data);
+        bool may_continue = !wanted || handle_line(reader->rest->str, reader->rest->len, data);
         g_string_truncate(reader->rest, 0);
-        if (!goes_on) return;
+        if (!may_continue) return;
     }
 }

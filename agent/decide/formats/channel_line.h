@@ -34,8 +34,8 @@ bool channel_line_parse(const char *text, size_t size, struct channel_line *line
 /* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. */
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value);
 
-/* Splits a byte stream into lines, skipping those longer than CHANNEL_LINE_BYTES. Calls `take` for
- * each line until it returns false. */
+/* Splits a byte stream into lines, skipping those longer than CHANNEL_LINE_BYTES. Calls
+ * `handle_line` for each line until it returns false. */
 struct channel_reader {
     GString *rest;
     bool skipping; /* the line that is coming is too long */
@@ -44,6 +44,7 @@ struct channel_reader {
 void channel_reader_open(struct channel_reader *reader);
 void channel_reader_close(struct channel_reader *reader);
 void channel_reader_feed(struct channel_reader *reader, const char *bytes, size_t size,
-                         bool (*take)(const char *text, size_t size, void *data), void *data);
+                         bool (*handle_line)(const char *text, size_t size, void *data),
+                         void *data);
 
 #endif

@@ -5,32 +5,32 @@
 
 #define STATUS_LINE_MAX 64 /* as much of it as has the status */
 
-void http_answer_add(struct http_answer *answer, const char *bytes, size_t size)
+void http_response_add(struct http_response *response, const char *bytes, size_t size)
 {
-    size = MIN(size, HTTP_ANSWER_BYTES - answer->size);
-    memcpy(answer->text + answer->size, bytes, size);
-    answer->size += size;
-    answer->text[answer->size] = '\0';
+    size = MIN(size, HTTP_RESPONSE_BYTES - response->size);
+    memcpy(response->text + response->size, bytes, size);
+    response->size += size;
+    response->text[response->size] = '\0';
 }
 
-bool http_answer_is_full(const struct http_answer *answer)
+bool http_response_is_full(const struct http_response *response)
 {
-    return answer->size == HTTP_ANSWER_BYTES;
+    return response->size == HTTP_RESPONSE_BYTES;
 }
 
 /* "HTTP/1.1 200 OK" */
-bool http_answer_has_status(const struct http_answer *answer, unsigned *status)
+bool http_response_has_status(const struct http_response *response, unsigned *status)
 {
-    if (answer->size < STATUS_LINE_MAX && strchr(answer->text, '\n') == NULL) return false;
-    const char *space = strchr(answer->text, ' ');
+    if (response->size < STATUS_LINE_MAX && strchr(response->text, '\n') == NULL) return false;
+    const char *space = strchr(response->text, ' ');
     guint64 number = space != NULL ? g_ascii_strtoull(space + 1, NULL, 10) : 0;
-    bool good = g_str_has_prefix(answer->text, "HTTP/") && number >= 100 && number <= 999;
+    bool good = g_str_has_prefix(response->text, "HTTP/") && number >= 100 && number <= 999;
     *status = good ? (unsigned)number : 0;
     return true;
 }
 
 /* The first chunk of a chunked body. */
-static const char *take_chunk(const char *page, size_t *size)
+static const char *parse_chunk(const char *page, size_t *size)
 {
     const char *line_end = strchr(page, '\n');
     if (line_end == NULL) return "";
@@ -38,14 +38,14 @@ static const char *take_chunk(const char *page, size_t *size)
     return line_end + 1;
 }
 
-char *http_answer_words(const struct http_answer *answer)
+char *http_response_summary(const struct http_response *response)
 {
-    const char *end = strstr(answer->text, "\r\n\r\n");
+    const char *end = strstr(response->text, "\r\n\r\n");
     if (end == NULL) return NULL;
-    g_autofree char *head = g_ascii_strdown(answer->text, end - answer->text);
+    g_autofree char *head = g_ascii_strdown(response->text, end - response->text);
     const char *page = end + 4;
     size_t size = strlen(page);
-    if (strstr(head, "\r\ntransfer-encoding: chunked") != NULL) page = take_chunk(page, &size);
+    if (strstr(head, "\r\ntransfer-encoding: chunked") != NULL) page = parse_chunk(page, &size);
     if (strstr(head, "\r\ncontent-encoding:") != NULL || page[strspn(page, " \r\n\t")] == '<')
         return NULL;
     g_autofree char *text = g_strndup(page, size);

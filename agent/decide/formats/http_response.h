@@ -5,18 +5,18 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define HTTP_ANSWER_BYTES 4096 /* the rest is ignored */
+#define HTTP_RESPONSE_BYTES 4096 /* the rest is ignored */
 
 /* All zero: nothing has come. */
-struct http_answer {
+struct http_response {
     size_t size;
-    char text[HTTP_ANSWER_BYTES + 1];
+    char text[HTTP_RESPONSE_BYTES + 1];
 };
-void http_answer_add(struct http_answer *answer, const char *bytes, size_t size);
-bool http_answer_is_full(const struct http_answer *answer);
+void http_response_add(struct http_response *response, const char *bytes, size_t size);
+bool http_response_is_full(const struct http_response *response);
 /* Has the status line arrived? `status` is 0 if the response is not HTTP. */
-bool http_answer_has_status(const struct http_answer *answer, unsigned *status);
+bool http_response_has_status(const struct http_response *response, unsigned *status);
 /* The body as one shortened line, for g_free. NULL if it is empty, compressed or HTML. */
-char *http_answer_words(const struct http_answer *answer);
+char *http_response_summary(const struct http_response *response);
 
 #endif

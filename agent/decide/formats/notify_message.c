@@ -12,7 +12,7 @@ static size_t whole_letters(const char *text, size_t size)
     return (size_t)(end - text);
 }
 
-static void take_text(struct notify_message *message, const char *bytes, size_t size)
+static void parse_text(struct notify_message *message, const char *bytes, size_t size)
 {
     g_autofree char *valid = g_utf8_make_valid(bytes, (gssize)size);
     size_t kept = whole_letters(valid, MIN(strlen(valid), (size_t)NOTIFY_TEXT_SIZE));
@@ -23,7 +23,7 @@ static void take_text(struct notify_message *message, const char *bytes, size_t 
     message->has_text = true;
 }
 
-static void take_line(struct notify_message *message, const char *line, size_t size)
+static void parse_line(struct notify_message *message, const char *line, size_t size)
 {
     static const char status[] = "STATUS=", extend[] = "EXTEND_TIMEOUT_USEC=";
     g_autofree char *text = g_strndup(line, size);
@@ -32,7 +32,7 @@ static void take_line(struct notify_message *message, const char *line, size_t s
     if (strcmp(text, "WATCHDOG=1") == 0) message->alive = true;
     if (strcmp(text, "WATCHDOG=trigger") == 0) message->trigger = true;
     if (strncmp(text, status, sizeof status - 1) == 0)
-        take_text(message, text + sizeof status - 1, strlen(text) - (sizeof status - 1));
+        parse_text(message, text + sizeof status - 1, strlen(text) - (sizeof status - 1));
     if (strncmp(text, extend, sizeof extend - 1) == 0) {
         uint64_t usec = g_ascii_strtoull(text + sizeof extend - 1, NULL, 10);
         message->extend_ms = MIN(usec / 1000, EXTEND_MAX_MS);
@@ -46,7 +46,7 @@ void notify_message_parse(struct notify_message *message, const char *bytes, siz
     for (const char *line = bytes; line < end;) {
         const char *next = memchr(line, '\n', (size_t)(end - line));
         const char *stop = next != NULL ? next : end;
-        take_line(message, line, (size_t)(stop - line));
+        parse_line(message, line, (size_t)(stop - line));
         line = stop + 1;
     }
 }

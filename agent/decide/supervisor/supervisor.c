@@ -66,7 +66,7 @@ static void step_listed(struct supervisor *supervisor)
     for (guint i = 0; i < children->len; i++) {
         struct child *child = g_ptr_array_index(children, i);
         if (child->state == CHILD_RECALLED)
-            supervisor_enter(supervisor, child, supervisor_ask_missing(supervisor, child));
+            supervisor_enter(supervisor, child, supervisor_decide_missing(supervisor, child));
     }
 }
 
@@ -76,7 +76,7 @@ static void step_lease(struct supervisor *supervisor, const struct lease *lease)
     g_autoptr(GPtrArray) waiting = children_in(supervisor->waiting);
     for (guint i = 0; i < waiting->len; i++) {
         struct child *child = g_ptr_array_index(waiting, i);
-        supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
+        supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
     }
 }
 
@@ -85,7 +85,7 @@ static void step_timer(struct supervisor *supervisor)
     while (supervisor_deadline_ms(supervisor) <= supervisor->now_ms) {
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
         if (child->state == CHILD_BACKOFF)
-            supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
+            supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
         else supervisor_enter(supervisor, child, LIFE_READY);
     }
 }
@@ -116,11 +116,12 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_ACKNOWLEDGED: return supervisor_step_acknowledged(supervisor, event, error);
     case EVENT_ALIVE: return supervisor_step_alive(supervisor, event, error);
     case EVENT_LISTED: step_listed(supervisor); return true;
-    case EVENT_HANDOFF_ANSWERED: return supervisor_step_handoff_answered(supervisor, event, error);
+    case EVENT_HANDOFF_RESPONSE: return supervisor_step_handoff_response(supervisor, event, error);
     case EVENT_CONFLICT: return supervisor_step_conflict(supervisor, event, error);
-    case EVENT_CONFLICT_ANSWERED:
-        return supervisor_step_conflict_answered(supervisor, event, error);
-    case EVENT_HANDOFF_GIVEN: return supervisor_step_handoff_given(supervisor, event, error);
+    case EVENT_CONFLICT_RESPONSE:
+        return supervisor_step_conflict_response(supervisor, event, error);
+    case EVENT_HANDOFF_DELIVERED:
+        return supervisor_step_handoff_delivered(supervisor, event, error);
     case EVENT_LEASE: step_lease(supervisor, &event->lease); return true;
     case EVENT_LEAVE: supervisor_step_leave(supervisor, event->limit_ms); return true;
     case EVENT_TIMER: step_timer(supervisor); return true;

@@ -32,10 +32,10 @@ enum supervisor_event_kind {
     EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
-    EVENT_HANDOFF_ANSWERED,  /* `answer` to EFFECT_HANDOFF_ASK */
+    EVENT_HANDOFF_RESPONSE,  /* `response` to EFFECT_HANDOFF_REQUEST */
     EVENT_CONFLICT,          /* another epoch has taken the place of (name, epoch) */
-    EVENT_CONFLICT_ANSWERED, /* `answer` to EFFECT_CONFLICT_ASK */
-    EVENT_HANDOFF_GIVEN,     /* `handoff_state_index` was delivered, unless `trouble` */
+    EVENT_CONFLICT_RESPONSE, /* `response` to EFFECT_CONFLICT_REQUEST */
+    EVENT_HANDOFF_DELIVERED, /* `handoff_state_index` was delivered, unless `error_text` */
     EVENT_LEASE,             /* `lease` */
     EVENT_LEAVE,             /* stop all children, within `limit_ms` at most */
     EVENT_TIMER,             /* the deadline has come */
@@ -57,9 +57,9 @@ struct supervisor_event {
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force, of what was STARTED or is ALIVE */
     struct lease lease;
     int64_t limit_ms;
-    const Brood__HandoffResponse *answer;
+    const Brood__HandoffResponse *response;
     uint64_t handoff_state_index;
-    const char *trouble; /* NULL: there was none */
+    const char *error_text; /* NULL: there was none */
 };
 
 enum supervisor_effect_kind {
@@ -67,16 +67,18 @@ enum supervisor_effect_kind {
     EFFECT_STOP,   /* `signal` to it, kill all after `kill_after_ms` (-1: never); signal 0: now */
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
-    EFFECT_ASK_RUNNER,   /* `request` with `value` */
-    EFFECT_HANDOFF_ASK,  /* ask it for its state as its assignment says: EVENT_HANDOFF_ANSWERED */
-    EFFECT_CONFLICT_ASK, /* tell it of the other and ask for its state: EVENT_CONFLICT_ANSWERED */
-    EFFECT_HANDOFF_GIVE, /* give it the state of its assignment: EVENT_HANDOFF_GIVEN */
-    EFFECT_SAVE,         /* write the record */
-    EFFECT_FORGET,       /* remove the record */
-    EFFECT_REPORT,       /* tell the control plane the status */
-    EFFECT_REPORT_DEAD,  /* tell it that a disowned epoch has no process left */
-    EFFECT_REPORT_STUCK, /* or that its process cannot be killed */
-    EFFECT_CHECK,        /* its checks have changed: see supervisor_watched */
+    EFFECT_RUNNER_REQUEST,   /* `request` with `value` */
+    EFFECT_HANDOFF_REQUEST,  /* ask it for its state as its assignment says: EVENT_HANDOFF_RESPONSE
+                              */
+    EFFECT_CONFLICT_REQUEST, /* tell it of the other and ask for its state: EVENT_CONFLICT_RESPONSE
+                              */
+    EFFECT_HANDOFF_DELIVER,  /* give it the state of its assignment: EVENT_HANDOFF_DELIVERED */
+    EFFECT_SAVE,             /* write the record */
+    EFFECT_FORGET,           /* remove the record */
+    EFFECT_REPORT,           /* tell the control plane the status */
+    EFFECT_REPORT_DEAD,      /* tell it that a disowned epoch has no process left */
+    EFFECT_REPORT_STUCK,     /* or that its process cannot be killed */
+    EFFECT_CHECK,            /* its checks have changed: see supervisor_watched */
 };
 
 struct supervisor_effect {

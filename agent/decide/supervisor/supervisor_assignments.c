@@ -17,7 +17,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
     supervisor_set_deadline(supervisor, child, NO_DEADLINE);
     if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
     child->state = CHILD_NEW;
-    child_take_assignment(child, assignment_copy(assignment), incarnation);
+    child_begin_epoch(child, assignment_copy(assignment), incarnation);
     if (!child_wants_up(child)) {
         supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
     } else if (ended_epoch != NULL && !resumed && assignment->epoch <= ended_epoch->epoch) {
@@ -30,7 +30,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
         child_set_why(child, "its record was lost, and it is temporary");
         supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else {
-        supervisor_enter(supervisor, child, supervisor_ask_start(supervisor, child));
+        supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
     }
 }
 
@@ -57,7 +57,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     Brood__Assignment *before = child->assignment;
     Brood__Assignment *now = assignment_copy(assignment);
     bool was_up = before->want == BROOD__ASSIGNMENT__WANT__UP;
-    int64_t limit_ms = assignment_stop_ms(before), patience_ms = before->spec->shutdown_ms;
+    int64_t limit_ms = assignment_stop_ms(before), shutdown_ms = before->spec->shutdown_ms;
     bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
     if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
     /* An epoch keeps the secrets that it began with. */
@@ -66,8 +66,8 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     message_free(before);
     int64_t tighter_ms = assignment_stop_ms(now);
     bool sooner = tighter_ms >= 0 && (limit_ms < 0 || tighter_ms < limit_ms);
-    bool later = patience_ms >= 0 && !assignment_limits_stop(now) &&
-                 (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > patience_ms);
+    bool later = shutdown_ms >= 0 && !assignment_limits_stop(now) &&
+                 (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > shutdown_ms);
     if (!child_wants_up(child) &&
         (was_up || sooner || other_signal || child_state_is_final(child->state))) {
         supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
@@ -147,7 +147,7 @@ bool supervisor_step_acknowledged(struct supervisor *supervisor,
                                   const struct supervisor_event *event, GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
-    if (child != NULL && child->conflict && child_has_told_conflict(child) &&
+    if (child != NULL && child->conflict && child_has_conflict_response(child) &&
         child->live_epoch == event->epoch && !child_state_is_final(child->state)) {
         supervisor_enter(supervisor, child, LIFE_DISOWNED); /* its state is stored */
         return true;

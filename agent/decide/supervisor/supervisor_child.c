@@ -126,11 +126,11 @@ bool child_awaits_reload(const struct child *child)
     return child->assignment->reload_index > child->status->reloaded_index;
 }
 
-void child_note_reload(struct child *child, const char *trouble)
+void child_note_reload(struct child *child, const char *error_text)
 {
     MESSAGE_SET(child->status, reloaded_index, child->assignment->reload_index);
     g_free(child->status->reload_trouble);
-    child->status->reload_trouble = g_strdup(trouble);
+    child->status->reload_trouble = g_strdup(error_text);
 }
 
 bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage)
@@ -141,9 +141,9 @@ bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage sta
 /* For a new process, which reads its configuration anyway. */
 static void reset_runner(struct child *child)
 {
-    bool was_asked = child->reload_asked == child->assignment->reload_index;
+    bool was_requested = child->reload_requested == child->assignment->reload_index;
     if (child_awaits_reload(child))
-        child_note_reload(child, was_asked ? "it ended during the reload" : NULL);
+        child_note_reload(child, was_requested ? "it ended during the reload" : NULL);
     g_clear_pointer(&child->status->runner, message_free);
     if (spec_needs_runner(child->assignment->spec))
         child->status->runner = message_new(&brood__runner_report__descriptor);
@@ -158,7 +158,7 @@ struct child_exit child_exit_of_program(const struct child *child, const struct 
     /* hooks.after_stop may outlast the time to stop. */
     result.late = runner->late || (exit->late && exit->signal == SIGKILL);
     if (runner->late && !exit->late) {
-        result.asked = signal_from_name(spec->stop_signal);
+        result.sent_signal = signal_from_name(spec->stop_signal);
         result.limit_ms = warden_rest_ms(spec->shutdown_ms, exit->code);
     }
     if (runner->left != NULL && (result.late || !spec_process(spec)->forking)) {
@@ -168,7 +168,7 @@ struct child_exit child_exit_of_program(const struct child *child, const struct 
     return result;
 }
 
-bool child_has_told_conflict(const struct child *child)
+bool child_has_conflict_response(const struct child *child)
 {
     return child->status->conflict != NULL && child->status->conflict->index != 0;
 }
@@ -181,13 +181,13 @@ static void forget_handoff(struct child *child)
     g_clear_pointer(&status->handoff_trouble, g_free);
     status->has_handoff_delivered = FALSE;
     status->handoff_delivered = 0;
-    child->handoff_asked = 0;
-    child->handoff_given = 0;
+    child->handoff_requested = 0;
+    child->handoff_sent = 0;
     child->conflict = false;
     g_clear_pointer(&status->conflict, message_free);
 }
 
-void child_take_assignment(struct child *child, Brood__Assignment *assignment, uint32_t incarnation)
+void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint32_t incarnation)
 {
     g_assert(assignment != child->assignment && assignment->spec != NULL);
     Brood__ChildStatus *status = child->status;
@@ -345,11 +345,11 @@ void child_begin(struct child *child, uint64_t now_ms)
     forget_checks(child);
     child->signal_seen = child->assignment->signal_index;
     reset_runner(child);
-    child->handoff_given = 0;
+    child->handoff_sent = 0;
     g_clear_pointer(&status->handoff_trouble, g_free);
 }
 
-void child_give_back(struct child *child)
+void child_undo_begin(struct child *child)
 {
     if (child->status == NULL || child->status->incarnation != child->live_incarnation) return;
     child->status->incarnation -= 1;
@@ -561,7 +561,7 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     if (assignment->epoch == 0 || assignment->epoch != status->epoch) return NULL;
 
     struct child *child = child_new(name);
-    child_take_assignment(child, assignment_copy(assignment), status->incarnation);
+    child_begin_epoch(child, assignment_copy(assignment), status->incarnation);
     message_free(child->status);
     child->status = message_copy(&status->base);
     child->state = state_of_record(status);

@@ -27,11 +27,11 @@ struct child {
     bool had_ended;   /* its record was written between two starts */
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
-    uint64_t signal_seen;   /* signal_index up to which signals were delivered, or came too early */
-    uint64_t reload_asked;  /* the reload_index that its runner was asked for */
-    uint64_t handoff_asked; /* Assignment.handoff that was asked, or answered for it */
-    uint64_t handoff_given; /* which state its process was given, or is being given */
-    bool conflict;          /* another has taken its place: it is asked for its state, and goes */
+    uint64_t signal_seen; /* signal_index up to which signals were delivered, or came too early */
+    uint64_t reload_requested;  /* the reload_index that its runner was asked for */
+    uint64_t handoff_requested; /* Assignment.handoff that was asked, or answered for it */
+    uint64_t handoff_sent;      /* which state its process was given, or is being given */
+    bool conflict; /* another has taken its place: it is asked for its state, and goes */
     struct restart_history history;
     bool watched;                        /* its spec had something to be checked */
     uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
@@ -47,8 +47,7 @@ struct child *child_new(const char *name);
 void child_free(struct child *child);
 
 /* Begins a new epoch with no past. Takes `assignment` over. */
-void child_take_assignment(struct child *child, Brood__Assignment *assignment,
-                           uint32_t incarnation);
+void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint32_t incarnation);
 Brood__Assignment *assignment_copy(const Brood__Assignment *assignment);
 bool assignment_is_temporary(const Brood__Assignment *assignment);
 /* Has the control plane set a time limit for the stop? */
@@ -56,13 +55,13 @@ bool assignment_limits_stop(const Brood__Assignment *assignment);
 /* The shorter of that limit and the spec's shutdown_ms; -1: none. */
 int64_t assignment_stop_ms(const Brood__Assignment *assignment);
 /* Has a child that was replaced answered resolve_conflict, or ended? */
-bool child_has_told_conflict(const struct child *child);
+bool child_has_conflict_response(const struct child *child);
 /* Has its runner come as far as `stage`? True if it has none. */
 bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage);
 /* Does its assignment request a reload that has not been done? */
 bool child_awaits_reload(const struct child *child);
-/* Records that reload as done. `trouble` is copied; NULL if it succeeded. */
-void child_note_reload(struct child *child, const char *trouble);
+/* Records that reload as done. `error_text` is copied; NULL if it succeeded. */
+void child_note_reload(struct child *child, const char *error_text);
 /* The warden sees only the runner's end. Adds what that has reported; borrows from `child`. */
 struct child_exit child_exit_of_program(const struct child *child, const struct child_exit *exit);
 int child_stop_signal(const struct child *child);
@@ -97,7 +96,7 @@ void child_set_ports(struct child *child, Brood__PortEntry *const *ports, size_t
 void child_begin(struct child *child, uint64_t now_ms);
 /* Undoes child_begin when no process was started. An incarnation that is reported but not recorded
  * would make the next agent's reports look stale. */
-void child_give_back(struct child *child);
+void child_undo_begin(struct child *child);
 /* Brings the status into line with the state that the child has just entered. */
 void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms);
 /* Adds to its reason why its readiness check fails. False: its status has not changed. */

@@ -12,7 +12,8 @@ static bool may_start(const struct supervisor *supervisor, const struct child *c
            lease_may_start(&supervisor->lease, supervisor->now_ms, ends_with_lease);
 }
 
-enum life_event supervisor_ask_start(const struct supervisor *supervisor, const struct child *child)
+enum life_event supervisor_decide_start(const struct supervisor *supervisor,
+                                        const struct child *child)
 {
     return may_start(supervisor, child) ? LIFE_START : LIFE_WAIT;
 }
@@ -24,8 +25,8 @@ static enum life_event restart_or_wait(const struct supervisor *supervisor,
 }
 
 /* Retry, or give up? `exit` is already noted. */
-static enum life_event ask_policy(struct supervisor *supervisor, struct child *child,
-                                  const struct child_exit *exit)
+static enum life_event decide_by_policy(struct supervisor *supervisor, struct child *child,
+                                        const struct child_exit *exit)
 {
     const Brood__ChildSpec *spec = child->assignment->spec;
     uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : supervisor->now_ms;
@@ -54,7 +55,7 @@ static enum life_event ask_policy(struct supervisor *supervisor, struct child *c
 }
 
 /* A disowned child has ended. Is another epoch waiting? */
-static enum life_event ask_next(struct supervisor *supervisor, struct child *child)
+static enum life_event decide_next(struct supervisor *supervisor, struct child *child)
 {
     bool unwanted = child->unwanted;
     child->unwanted = false;
@@ -64,7 +65,7 @@ static enum life_event ask_next(struct supervisor *supervisor, struct child *chi
     }
     uint32_t incarnation = child->next_incarnation;
     supervisor_note_ended_epoch(supervisor, child);
-    child_take_assignment(child, g_steal_pointer(&child->next), incarnation);
+    child_begin_epoch(child, g_steal_pointer(&child->next), incarnation);
     child->next_incarnation = 0;
     if (incarnation > 0 && assignment_is_temporary(child->assignment)) {
         child_set_why(child, "its record was lost, and it is temporary");
@@ -74,47 +75,47 @@ static enum life_event ask_next(struct supervisor *supervisor, struct child *chi
 }
 
 /* It was stopped for a failed check: however well it ended, that is a failure. */
-static enum life_event ask_after_check(struct supervisor *supervisor, struct child *child)
+static enum life_event decide_after_check(struct supervisor *supervisor, struct child *child)
 {
     child_note_failed_check(child);
-    /* A runner could not execute it: as in supervisor_ask_not_started. */
+    /* A runner could not execute it: as in supervisor_decide_not_started. */
     bool may_pass = child->failing == BROOD__CHILD_STATUS__FAILURE__HOOK ||
                     child->failing == BROOD__CHILD_STATUS__FAILURE__CRASH ||
                     child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
     if (child->status->runner != NULL && !child->status->has_started_at && !may_pass)
         return LIFE_END_FAILED;
-    return ask_policy(supervisor, child,
-                      &(struct child_exit){.known = true, .started = true, .code = -1});
+    return decide_by_policy(supervisor, child,
+                            &(struct child_exit){.known = true, .started = true, .code = -1});
 }
 
-enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
-                                   const struct child_exit *exit)
+enum life_event supervisor_decide_end(struct supervisor *supervisor, struct child *child,
+                                      const struct child_exit *exit)
 {
     g_assert(child_state_is_alive(child->state));
-    if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
+    if (child->state == CHILD_DISOWNED) return decide_next(supervisor, child);
     struct child_exit of_program = child_exit_of_program(child, exit);
     child_note_exit(child, &of_program, supervisor->wall_ms);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
-        return ask_after_check(supervisor, child);
-    return ask_policy(supervisor, child, exit);
+        return decide_after_check(supervisor, child);
+    return decide_by_policy(supervisor, child, exit);
 }
 
-enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
-                                           const struct start_failure *failure)
+enum life_event supervisor_decide_not_started(struct supervisor *supervisor, struct child *child,
+                                              const struct start_failure *failure)
 {
-    if (child->state == CHILD_DISOWNED) return ask_next(supervisor, child);
+    if (child->state == CHILD_DISOWNED) return decide_next(supervisor, child);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (failure->lease) return LIFE_END_WAIT;
     child_note_failure(child, failure);
     /* If it has run in this epoch, the spec is right, and what is missing now may come back. */
     if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
-    return ask_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
+    return decide_by_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
 }
 
 /* The child has a record, but the warden does not list it. */
-enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child)
+enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct child *child)
 {
     g_assert(child->state == CHILD_RECALLED);
     const Brood__ChildStatus *status = child->status;
@@ -135,6 +136,6 @@ enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct chi
         return child->assignment->ordered ? LIFE_END_EXHAUSTED : restart_or_wait(supervisor, child);
     }
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
-        return ask_after_check(supervisor, child);
-    return ask_policy(supervisor, child, &(struct child_exit){.known = false});
+        return decide_after_check(supervisor, child);
+    return decide_by_policy(supervisor, child, &(struct child_exit){.known = false});
 }

@@ -6,20 +6,20 @@
 #include "base/message.h"
 #include <string.h>
 
-static Brood__HandoffResponse *answer_copy(const Brood__HandoffResponse *answer)
+static Brood__HandoffResponse *response_copy(const Brood__HandoffResponse *response)
 {
-    Brood__HandoffResponse *copy = message_copy(&answer->base);
+    Brood__HandoffResponse *copy = message_copy(&response->base);
     copy->has_index = copy->has_kind = TRUE;
-    copy->index = answer->index;
-    copy->kind = answer->kind;
+    copy->index = response->index;
+    copy->kind = response->kind;
     return copy;
 }
 
-static void keep_answer(struct supervisor *supervisor, struct child *child,
-                        const Brood__HandoffResponse *answer)
+static void keep_response(struct supervisor *supervisor, struct child *child,
+                          const Brood__HandoffResponse *response)
 {
     g_clear_pointer(&child->status->handoff, message_free);
-    child->status->handoff = answer_copy(answer);
+    child->status->handoff = response_copy(response);
     supervisor_save_and_report(supervisor, child);
 }
 
@@ -29,31 +29,31 @@ static void follow_delivery(struct supervisor *supervisor, struct child *child)
     const Brood__Assignment *assignment = child->assignment;
     const Brood__HandoffState *waiting = assignment->handoff_state;
     if (child->state != CHILD_RUNNING || waiting == NULL || waiting->text == NULL) return;
-    if (child->handoff_given == waiting->index || waiting->index == 0) return;
+    if (child->handoff_sent == waiting->index || waiting->index == 0) return;
     if (child->status->handoff_delivered == waiting->index) return;
-    child->handoff_given = waiting->index;
-    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_GIVE);
+    child->handoff_sent = waiting->index;
+    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_DELIVER);
 }
 
-static void follow_question(struct supervisor *supervisor, struct child *child)
+static void follow_request(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
-    uint64_t answered = child->status->handoff != NULL ? child->status->handoff->index : 0;
-    if (answered != assignment->handoff)
+    uint64_t responded = child->status->handoff != NULL ? child->status->handoff->index : 0;
+    if (responded != assignment->handoff)
         g_clear_pointer(&child->status->handoff, message_free); /* its answer is known */
-    if (assignment->handoff == 0 || answered == assignment->handoff || !child_wants_up(child))
+    if (assignment->handoff == 0 || responded == assignment->handoff || !child_wants_up(child))
         return;
     /* Ask only once: an answer always comes, even if the process dies. */
-    if (child->handoff_asked == assignment->handoff || child->state == CHILD_RECALLED) return;
-    child->handoff_asked = assignment->handoff;
+    if (child->handoff_requested == assignment->handoff || child->state == CHILD_RECALLED) return;
+    child->handoff_requested = assignment->handoff;
     if (child->state == CHILD_RUNNING) {
-        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_ASK);
+        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_REQUEST);
         return;
     }
     Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
     nothing.index = assignment->handoff;
     nothing.reason = (char *)"it was not running when it was to be asked";
-    keep_answer(supervisor, child, &nothing);
+    keep_response(supervisor, child, &nothing);
 }
 
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child)
@@ -61,21 +61,21 @@ void supervisor_follow_handoff(struct supervisor *supervisor, struct child *chil
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
     follow_delivery(supervisor,
                     child); /* first, so that a new answer includes the delivered state */
-    follow_question(supervisor, child);
+    follow_request(supervisor, child);
 }
 
 /* ---------------------------------------------------------------- two that live at once */
 
 /* Also in the record, so that the next agent does not restart the child. */
 static void keep_conflict(struct supervisor *supervisor, struct child *child,
-                          const Brood__HandoffResponse *answer, bool answered)
+                          const Brood__HandoffResponse *response, bool responded)
 {
     Brood__ChildStatus *status = child->status;
     message_free(status->conflict);
-    status->conflict = answer_copy(answer);
-    status->conflict->index = answered;
+    status->conflict = response_copy(response);
+    status->conflict->index = responded;
     supervisor_add_effect(supervisor, child, EFFECT_SAVE);
-    if (answered) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    if (responded) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
 bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
@@ -87,55 +87,56 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
     Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
     nothing.reason = (char *)"the older one was not running";
     child->conflict = true;
-    if (child_has_told_conflict(child)) {
+    if (child_has_conflict_response(child)) {
         supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     } else if (child->state == CHILD_RUNNING) {
         keep_conflict(supervisor, child, &nothing, false);
-        supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_ASK);
+        supervisor_add_effect(supervisor, child, EFFECT_CONFLICT_REQUEST);
     } else {
         keep_conflict(supervisor, child, &nothing, true);
     }
     return true;
 }
 
-bool supervisor_step_conflict_answered(struct supervisor *supervisor,
+bool supervisor_step_conflict_response(struct supervisor *supervisor,
                                        const struct supervisor_event *event, GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || !child->conflict || child->live_epoch != event->epoch ||
-        child_has_told_conflict(child) || child->state == CHILD_DISOWNED)
+        child_has_conflict_response(child) || child->state == CHILD_DISOWNED)
         return supervisor_stale(error, event->name, "was not told of another");
-    keep_conflict(supervisor, child, event->answer, true);
+    keep_conflict(supervisor, child, event->response, true);
     return true;
 }
 
 /* ---------------------------------------------------------------- news */
 
-bool supervisor_step_handoff_answered(struct supervisor *supervisor,
+bool supervisor_step_handoff_response(struct supervisor *supervisor,
                                       const struct supervisor_event *event, GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
-    const Brood__HandoffResponse *answer = event->answer;
-    if (child == NULL || child->state == CHILD_DISOWNED || child->handoff_asked != answer->index ||
-        child->assignment->handoff != answer->index || child->status->handoff != NULL)
+    const Brood__HandoffResponse *response = event->response;
+    if (child == NULL || child->state == CHILD_DISOWNED ||
+        child->handoff_requested != response->index ||
+        child->assignment->handoff != response->index || child->status->handoff != NULL)
         return supervisor_stale(error, event->name, "was not asked for its state");
-    keep_answer(supervisor, child, answer);
+    keep_response(supervisor, child, response);
     return true;
 }
 
-bool supervisor_step_handoff_given(struct supervisor *supervisor,
-                                   const struct supervisor_event *event, GError **error)
+bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
+                                       const struct supervisor_event *event, GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || child->state == CHILD_DISOWNED || event->handoff_state_index == 0 ||
-        child->handoff_given != event->handoff_state_index || child->live_epoch != event->epoch ||
+        child->handoff_sent != event->handoff_state_index || child->live_epoch != event->epoch ||
         child->live_incarnation != event->incarnation || child->assignment->handoff_state == NULL ||
         child->assignment->handoff_state->index != event->handoff_state_index)
         return supervisor_stale(error, event->name, "another state, or process, is known");
     Brood__ChildStatus *status = child->status;
     g_clear_pointer(&status->handoff_trouble, g_free);
-    if (event->trouble != NULL) {
-        status->handoff_trouble = g_strdup(event->trouble);
+    if (event->error_text != NULL) {
+        status->handoff_trouble = g_strdup(event->error_text);
     } else {
         status->has_handoff_delivered = TRUE;
         status->handoff_delivered = event->handoff_state_index;

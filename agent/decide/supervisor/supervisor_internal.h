@@ -43,14 +43,14 @@ bool supervisor_refuse(GError **error, enum error_code code, const char *name, c
 
 /* supervisor_handoff.c. supervisor_follow_handoff runs after every transition. */
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
-bool supervisor_step_handoff_answered(struct supervisor *supervisor,
+bool supervisor_step_handoff_response(struct supervisor *supervisor,
                                       const struct supervisor_event *event, GError **error);
 bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
                               GError **error);
-bool supervisor_step_conflict_answered(struct supervisor *supervisor,
+bool supervisor_step_conflict_response(struct supervisor *supervisor,
                                        const struct supervisor_event *event, GError **error);
-bool supervisor_step_handoff_given(struct supervisor *supervisor,
-                                   const struct supervisor_event *event, GError **error);
+bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
+                                       const struct supervisor_event *event, GError **error);
 
 /* supervisor_transition.c */
 /* A child in state CHILD_NEW, owned by the supervisor. */
@@ -67,13 +67,13 @@ void supervisor_deliver_signal(struct supervisor *supervisor, struct child *chil
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 
 /* supervisor_decisions.c: each chooses the event to look up in the table. */
-enum life_event supervisor_ask_start(const struct supervisor *supervisor,
-                                     const struct child *child);
-enum life_event supervisor_ask_end(struct supervisor *supervisor, struct child *child,
-                                   const struct child_exit *exit);
-enum life_event supervisor_ask_not_started(struct supervisor *supervisor, struct child *child,
-                                           const struct start_failure *failure);
-enum life_event supervisor_ask_missing(struct supervisor *supervisor, struct child *child);
+enum life_event supervisor_decide_start(const struct supervisor *supervisor,
+                                        const struct child *child);
+enum life_event supervisor_decide_end(struct supervisor *supervisor, struct child *child,
+                                      const struct child_exit *exit);
+enum life_event supervisor_decide_not_started(struct supervisor *supervisor, struct child *child,
+                                              const struct start_failure *failure);
+enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct child *child);
 
 /* supervisor_assignments.c: each handles the event of its name. */
 bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,

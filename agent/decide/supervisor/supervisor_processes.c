@@ -37,9 +37,9 @@ static bool step_not_started(struct supervisor *supervisor, struct child *child,
                              const struct supervisor_event *event, GError **error)
 {
     if (child->executed) return supervisor_stale(error, event->name, "has been started");
-    if (event->failure.unused) child_give_back(child);
+    if (event->failure.unused) child_undo_begin(child);
     supervisor_enter(supervisor, child,
-                     supervisor_ask_not_started(supervisor, child, &event->failure));
+                     supervisor_decide_not_started(supervisor, child, &event->failure));
     return true;
 }
 
@@ -169,7 +169,7 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     case EVENT_RUNNER: return step_runner(supervisor, child, event->report, error);
     case EVENT_UNKILLABLE: step_unkillable(supervisor, child); return true;
     case EVENT_EMPTY:
-        supervisor_enter(supervisor, child, supervisor_ask_end(supervisor, child, &event->exit));
+        supervisor_enter(supervisor, child, supervisor_decide_end(supervisor, child, &event->exit));
         return true;
     default: g_assert_not_reached();
     }

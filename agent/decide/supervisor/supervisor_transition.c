@@ -71,10 +71,11 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
 }
 
 /* A runner ignores a repeated request, so a new agent simply sends it again. */
-static void ask_runner(struct supervisor *supervisor, const struct child *child,
-                       enum runner_request request, int32_t value)
+static void request_runner(struct supervisor *supervisor, const struct child *child,
+                           enum runner_request request, int32_t value)
 {
-    struct supervisor_effect *effect = supervisor_add_effect(supervisor, child, EFFECT_ASK_RUNNER);
+    struct supervisor_effect *effect =
+        supervisor_add_effect(supervisor, child, EFFECT_RUNNER_REQUEST);
     effect->request = request;
     effect->value = value;
 }
@@ -87,8 +88,9 @@ static void follow_reload(struct supervisor *supervisor, struct child *child)
     uint64_t index = child->assignment->reload_index;
     int32_t number = (int32_t)(index % INT32_MAX) + 1; /* what a signal can carry, and not 0 */
     if (runner != NULL && runner->reloaded != (uint32_t)number) {
-        if (child->reload_asked != index) ask_runner(supervisor, child, RUNNER_RELOAD, number);
-        child->reload_asked = index;
+        if (child->reload_requested != index)
+            request_runner(supervisor, child, RUNNER_RELOAD, number);
+        child->reload_requested = index;
         return;
     }
     child_note_reload(child, runner != NULL ? runner->reload_trouble : NULL);
@@ -136,7 +138,7 @@ static bool await_runner(struct supervisor *supervisor, struct child *child)
         !child_checks_readiness(child))
         child->passed_ms = supervisor->now_ms;
     if (runner->stage == BROOD__RUNNER_REPORT__STAGE__EXECUTING && child->passed_ms != 0)
-        ask_runner(supervisor, child, RUNNER_READY, 0);
+        request_runner(supervisor, child, RUNNER_READY, 0);
     return runner->stage != BROOD__RUNNER_REPORT__STAGE__STARTED;
 }
 

@@ -27,7 +27,7 @@ char last[512];
 static uv_timer_t tick;
 static uv_tcp_t listener;
 static bool serving;
-const char *answer;        /* NULL: it hangs */
+const char *response;      /* NULL: it hangs */
 const char *expected_host; /* NULL: localhost, with the port */
 unsigned resets;           /* askers that hung up before they had read all */
 unsigned requests;
@@ -40,7 +40,7 @@ static struct supervisor_watched watched_of(const char *name, void *data)
 }
 
 /* As the agent does: what the supervisor makes of it is looked at in the same step. */
-static void take(const struct supervisor_event *event, void *data)
+static void on_event(const struct supervisor_event *event, void *data)
 {
     (void)data;
     ck_assert_str_eq(event->name, "web");
@@ -61,7 +61,7 @@ static void take(const struct supervisor_event *event, void *data)
         return;
     default: ck_abort_msg("an event of kind %d", event->kind);
     }
-    child_checks_look(checks, "web");
+    child_checks_update(checks, "web");
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -71,7 +71,7 @@ static void on_tick(uv_timer_t *timer)
 
 void checks_rig_set_up(void)
 {
-    struct child_checks_hooks hooks = {.watched = watched_of, .feed = take};
+    struct child_checks_hooks hooks = {.watched = watched_of, .feed = on_event};
     directory = g_dir_make_tmp("brood-checks-XXXXXX", NULL);
     uv_loop_init(&loop);
     uv_timer_init(&loop, &tick);
@@ -101,7 +101,7 @@ void checks_rig_set_up(void)
                                           .status = &status};
     ready_count = unhealthy_count = text_count = 0;
     last[0] = '\0';
-    answer = expected_host = NULL;
+    response = expected_host = NULL;
 }
 
 void checks_rig_tear_down(void)
@@ -156,13 +156,13 @@ static void on_request(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer
         uv_close((uv_handle_t *)stream, on_gone);
         return;
     }
-    if (size == 0 || answer == NULL) return;
+    if (size == 0 || response == NULL) return;
     buffer->base[size] = '\0';
     g_autofree char *local = g_strdup_printf("localhost:%u", port.value);
     g_autofree char *beginning = g_strdup_printf("GET /healthz HTTP/1.1\r\nHost: %s\r\n",
                                                  expected_host != NULL ? expected_host : local);
     ck_assert(g_str_has_prefix(buffer->base, beginning));
-    uv_buf_t bytes = uv_buf_init((char *)(uintptr_t)answer, (unsigned)strlen(answer));
+    uv_buf_t bytes = uv_buf_init((char *)(uintptr_t)response, (unsigned)strlen(response));
     uv_try_write(stream, &bytes, 1);
     requests += 1;
     int fd;
@@ -184,7 +184,7 @@ bool serve_at(const char *host, const char *text)
 {
     struct sockaddr_storage address;
     int size = sizeof address;
-    answer = text;
+    response = text;
     requests = resets = 0;
     uv_tcp_init(&loop, &listener);
     serving = true;
@@ -215,10 +215,10 @@ void await(Brood__Ready__Type type)
     readiness.type = type;
     readiness.port = "http";
     readiness.path = "/healthz";
-    child_checks_look(checks, "web");
+    child_checks_update(checks, "web");
 }
 
-void look_after(Brood__Health__Type type, int64_t timeout_ms)
+void watch_health(Brood__Health__Type type, int64_t timeout_ms)
 {
     spec.health = &health;
     health.type = type;
@@ -228,7 +228,7 @@ void look_after(Brood__Health__Type type, int64_t timeout_ms)
     health.timeout_ms = timeout_ms;
     health.failures = 2;
     watched.watch = WATCH_HEALTH;
-    child_checks_look(checks, "web");
+    child_checks_update(checks, "web");
 }
 
 void expect_last(const char *part)

@@ -28,7 +28,7 @@ void run_for(uint64_t duration_ms);
 void run_until(const unsigned *counter, unsigned wanted, const char *what);
 void expect_last(const char *part);
 
-extern const char *answer;        /* of the server; NULL: it hangs */
+extern const char *response;      /* of the server; NULL: it hangs */
 extern const char *expected_host; /* NULL: localhost, with the port */
 extern unsigned requests;
 void serve(const char *text);
@@ -37,6 +37,6 @@ bool serve_at(const char *host, const char *text);
 void stop_serving(void);
 
 void await(Brood__Ready__Type type);
-void look_after(Brood__Health__Type type, int64_t timeout_ms);
+void watch_health(Brood__Health__Type type, int64_t timeout_ms);
 
 #endif

@@ -27,7 +27,7 @@ Suite *suite_logs(void);
 Suite *suite_launch(void);
 Suite *suite_exit_reason(void);
 Suite *suite_port_owner(void);
-Suite *suite_http_answer(void);
+Suite *suite_http_response(void);
 Suite *suite_start_diagnosis(void);
 Suite *suite_last_words(void);
 Suite *suite_secret_mask(void);

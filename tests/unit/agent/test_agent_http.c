@@ -85,14 +85,14 @@ static bool on_body(struct client_call *call, const char *bytes, size_t size, vo
     return true;
 }
 
-static void on_done(const struct client_response *answer, void *data)
+static void on_done(const struct client_response *response, void *data)
 {
     struct got *got = data;
-    if (answer->outcome == CLIENT_RESPONDED) got->status = answer->status;
+    if (response->outcome == CLIENT_RESPONDED) got->status = response->status;
     got->done = true;
 }
 
-static struct client_call *ask(const char *method, const char *path, struct got *got)
+static struct client_call *send_request(const char *method, const char *path, struct got *got)
 {
     g_autofree char *url = g_strdup_printf("http://%s%s", agent_http_address(http), path);
     *got = (struct got){.text = g_string_new(NULL)};
@@ -101,42 +101,42 @@ static struct client_call *ask(const char *method, const char *path, struct got 
     return client_send(client, &request);
 }
 
-static void expect_answer(const char *method, const char *path, unsigned status,
-                          const char *part_of_text)
+static void expect_response(const char *method, const char *path, unsigned status,
+                            const char *part_of_text)
 {
     struct got got;
-    ask(method, path, &got);
+    send_request(method, path, &got);
     UNTIL(got.done);
     ck_assert_uint_eq(got.status, status);
     ck_assert_msg(strstr(got.text->str, part_of_text) != NULL, "%s: %s", path, got.text->str);
     g_string_free(got.text, TRUE);
 }
 
-static void say(int fd, const char *text)
+static void write_text(int fd, const char *text)
 {
     ck_assert_int_eq(write(fd, text, strlen(text)), (ssize_t)strlen(text));
 }
 
 START_TEST(it_says_that_it_lives)
 {
-    expect_answer("GET", "/livez", 200, "ok\n");
+    expect_response("GET", "/livez", 200, "ok\n");
 }
 END_TEST
 
 START_TEST(others_on_the_loop_have_their_turn_while_it_has_more_to_do)
 {
     busy_daemon_set(true);
-    expect_answer("GET", "/livez", 200, "ok\n"); /* the client that asks is one of them */
+    expect_response("GET", "/livez", 200, "ok\n"); /* the client that asks is one of them */
     busy_daemon_set(false);
 }
 END_TEST
 
 START_TEST(the_tail_of_a_stream_is_read)
 {
-    say(out_fd, "one\ntwo\nthree\n");
+    write_text(out_fd, "one\ntwo\nthree\n");
     struct got got;
     uv_run(&loop, UV_RUN_ONCE);
-    ask("GET", "/v1/children/web/logs?stream=stdout&tail=2", &got);
+    send_request("GET", "/v1/children/web/logs?stream=stdout&tail=2", &got);
     UNTIL(got.done);
     ck_assert_str_eq(got.text->str, "two\nthree\n");
     g_string_free(got.text, TRUE);
@@ -145,35 +145,36 @@ END_TEST
 
 START_TEST(what_makes_no_sense_is_refused_with_the_field)
 {
-    expect_answer("GET", "/v1/children/other/logs", 404, "no such child");
-    expect_answer("GET", "/v1/children/..%2f..%2fetc/logs", 400, "not a name");
-    expect_answer("GET", "/v1/children/web/logs?tail=-1", 400, "\"field\":\"/tail\"");
-    expect_answer("GET", "/v1/children/web/logs?tail=99999999999999999999", 400, "/tail");
-    expect_answer("GET", "/v1/children/web/logs?stream=stdin", 400, "\"field\":\"/stream\"");
-    expect_answer("GET", "/v1/children/web/logs?epoch=x", 400, "\"field\":\"/epoch\"");
-    expect_answer("POST", "/v1/children/web/logs", 405, "only GET");
-    expect_answer("GET", "/v1/children/web", 404, "no such path");
-    expect_answer("GET", "/", 404, "no such path");
+    expect_response("GET", "/v1/children/other/logs", 404, "no such child");
+    expect_response("GET", "/v1/children/..%2f..%2fetc/logs", 400, "not a name");
+    expect_response("GET", "/v1/children/web/logs?tail=-1", 400, "\"field\":\"/tail\"");
+    expect_response("GET", "/v1/children/web/logs?tail=99999999999999999999", 400, "/tail");
+    expect_response("GET", "/v1/children/web/logs?stream=stdin", 400, "\"field\":\"/stream\"");
+    expect_response("GET", "/v1/children/web/logs?epoch=x", 400, "\"field\":\"/epoch\"");
+    expect_response("POST", "/v1/children/web/logs", 405, "only GET");
+    expect_response("GET", "/v1/children/web", 404, "no such path");
+    expect_response("GET", "/", 404, "no such path");
 }
 END_TEST
 
 START_TEST(a_child_without_output_yet_has_an_empty_text)
 {
-    expect_answer("GET", "/v1/children/quiet/logs", 200, "");
+    expect_response("GET", "/v1/children/quiet/logs", 200, "");
 }
 END_TEST
 
 START_TEST(a_follower_gets_each_line_as_it_comes)
 {
     struct got got;
-    struct client_call *call = ask("GET", "/v1/children/web/logs?follow&stream=both", &got);
+    struct client_call *call =
+        send_request("GET", "/v1/children/web/logs?follow&stream=both", &got);
     for (int i = 0; i < 20; i++) /* the first ones may come before it is followed */
         uv_run(&loop, UV_RUN_NOWAIT);
-    say(out_fd, "one\n");
+    write_text(out_fd, "one\n");
     UNTIL(strcmp(got.text->str, "one\n") == 0);
-    say(err_fd, "two\n");
+    write_text(err_fd, "two\n");
     UNTIL(strcmp(got.text->str, "one\ntwo\n") == 0);
-    say(out_fd, "half");
+    write_text(out_fd, "half");
     UNTIL(strcmp(got.text->str, "one\ntwo\nhalf") == 0);
     ck_assert(!got.done);
     client_cancel(call);
@@ -187,9 +188,9 @@ START_TEST(a_follower_comes_to_the_end_with_its_epoch)
                                         "/v1/children/web/logs?follow&epoch=5"};
     struct got gots[2];
     int next_out[2];
-    say(out_fd, "one\n");
+    write_text(out_fd, "one\n");
     for (int i = 0; i < 2; i++) {
-        ask("GET", paths[i], &gots[i]);
+        send_request("GET", paths[i], &gots[i]);
         UNTIL(strcmp(gots[i].text->str, "one\n") == 0);
     }
     ended_epoch = 5; /* that it has ended is known before its last words are read */
@@ -199,7 +200,7 @@ START_TEST(a_follower_comes_to_the_end_with_its_epoch)
     ck_assert(!gots[0].done && !gots[1].done);
     ck_assert_int_eq(pipe2(next_out, O_CLOEXEC | O_NONBLOCK), 0);
     logs_attach(logs, "web", 6, 1, (int[2]){next_out[0], -1}, NULL);
-    say(next_out[1], "of the next epoch\n");
+    write_text(next_out[1], "of the next epoch\n");
     ck_assert_int_eq(write(out_fd, "two\n", 4), 4);
     close(out_fd), close(err_fd);
     for (int i = 0; i < 2; i++) {
@@ -219,8 +220,8 @@ START_TEST(many_followers_and_readers_do_not_disturb_each_other)
     struct client_call *calls[FOLLOWERS];
     unsigned complete = 0;
     for (unsigned i = 0; i < FOLLOWERS; i++)
-        calls[i] = ask("GET", "/v1/children/web/logs?follow&tail=5", &gots[i]);
-    say(out_fd, "line\n");
+        calls[i] = send_request("GET", "/v1/children/web/logs?follow&tail=5", &gots[i]);
+    write_text(out_fd, "line\n");
     uint64_t limit_ms = clock_boot_ms() + 2 * PATIENCE_MS;
     while (complete < FOLLOWERS && clock_boot_ms() < limit_ms) {
         uv_run(&loop, UV_RUN_ONCE);
@@ -228,7 +229,7 @@ START_TEST(many_followers_and_readers_do_not_disturb_each_other)
             if (strcmp(gots[complete].text->str, "line\n") != 0) break;
     }
     ck_assert_uint_eq(complete, FOLLOWERS);
-    expect_answer("GET", "/livez", 200, "ok");
+    expect_response("GET", "/livez", 200, "ok");
     for (unsigned i = 0; i < FOLLOWERS; i++) {
         client_cancel(calls[i]);
         g_string_free(gots[i].text, TRUE);
@@ -239,8 +240,8 @@ END_TEST
 START_TEST(it_closes_while_someone_follows)
 {
     struct got got;
-    say(out_fd, "one\n");
-    ask("GET", "/v1/children/web/logs?follow", &got);
+    write_text(out_fd, "one\n");
+    send_request("GET", "/v1/children/web/logs?follow", &got);
     UNTIL(strcmp(got.text->str, "one\n") == 0);
     agent_http_close(http);
     http = NULL;

@@ -11,15 +11,15 @@
 #define LONG_MS 600000
 #define NONE (-1)
 
-static const char *const answers[] = {"restart", "resume", "ignore", NULL};
+static const char *const responses[] = {"restart", "resume", "ignore", NULL};
 
 static uv_loop_t loop;
 static struct channels *channels;
 static int child; /* the child's end */
-static GString *heard;
+static GString *received;
 
 /* What became of an order. Static in each test: what is still open ends in the tear-down. */
-struct told {
+struct result {
     int outcome; /* NONE: nothing yet */
     char type[CHANNEL_TYPE_SIZE];
     char body[256];
@@ -28,13 +28,13 @@ struct told {
 
 static void on_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
-    struct told *told = data;
-    told->outcome = (int)outcome;
-    told->calls += 1;
+    struct result *result = data;
+    result->outcome = (int)outcome;
+    result->calls += 1;
     if (line == NULL) return;
     struct json_text value = line->body.size > 0 ? line->body : line->state;
-    g_strlcpy(told->type, line->type, sizeof told->type);
-    memcpy(told->body, value.text, MIN(value.size, sizeof told->body - 1));
+    g_strlcpy(result->type, line->type, sizeof result->type);
+    memcpy(result->body, value.text, MIN(value.size, sizeof result->body - 1));
 }
 
 static int attach(const char *name, uint64_t epoch, bool adopted)
@@ -49,7 +49,7 @@ static void set_up(void)
 {
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     channels = channels_open(&loop);
-    heard = g_string_new(NULL);
+    received = g_string_new(NULL);
     child = attach("web", 5, false);
 }
 
@@ -58,7 +58,7 @@ static void tear_down(void)
     channels_close(channels);
     ck_assert_int_eq(uv_run(&loop, UV_RUN_DEFAULT), 0);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    g_string_free(heard, TRUE);
+    g_string_free(received, TRUE);
     if (child >= 0) close(child);
 }
 
@@ -66,7 +66,7 @@ static void listen_to(int fd)
 {
     char text[4096];
     for (ssize_t size; (size = read(fd, text, sizeof text)) > 0;)
-        g_string_append_len(heard, text, size);
+        g_string_append_len(received, text, size);
 }
 
 #define UNTIL(condition)                                                                           \
@@ -81,9 +81,9 @@ static void listen_to(int fd)
     } while (0)
 
 static struct channel_order order_of(const char *type, const char *key, const char *value,
-                                     struct told *told)
+                                     struct result *result)
 {
-    *told = (struct told){.outcome = NONE};
+    *result = (struct result){.outcome = NONE};
     return (struct channel_order){
         .name = "web",
         .epoch = 5,
@@ -92,28 +92,28 @@ static struct channel_order order_of(const char *type, const char *key, const ch
         .value = {value, value == NULL ? 0 : strlen(value)},
         .timeout_ms = LONG_MS,
         .done = on_done,
-        .data = told,
+        .data = result,
     };
 }
 
-static struct channel_call *call(const char *body, struct told *told)
+static struct channel_call *call(const char *body, struct result *result)
 {
-    struct channel_order order = order_of("message", "body", body, told);
+    struct channel_order order = order_of("message", "body", body, result);
     enum channel_outcome refusal = CHANNEL_DONE;
     struct channel_call *call = channel_call(channels, &order, &refusal);
     ck_assert_ptr_nonnull(call);
     return call;
 }
 
-static void say(const char *text)
+static void write_text(const char *text)
 {
     ck_assert_int_eq(write(child, text, strlen(text)), strlen(text));
 }
 
 /* The id in the `nth` line that the child has heard. */
-static uint64_t id_heard(unsigned nth)
+static uint64_t id_received(unsigned nth)
 {
-    const char *at = heard->str;
+    const char *at = received->str;
     for (unsigned i = 0; i <= nth; i++) {
         at = strstr(at, "\"id\":");
         ck_assert_ptr_nonnull(at);
@@ -126,30 +126,30 @@ static void reply(uint64_t id, const char *body)
 {
     g_autofree char *text = g_strdup_printf(
         "{\"type\":\"reply\",\"id\":%" G_GUINT64_FORMAT ",\"body\":%s}\n", id, body);
-    say(text);
+    write_text(text);
 }
 
 START_TEST(a_message_is_done_once_it_was_given_to_the_socket)
 {
-    static struct told told;
-    struct channel_order order = order_of("message", "body", "{\"a\":1}", &told);
+    static struct result result;
+    struct channel_order order = order_of("message", "body", "{\"a\":1}", &result);
     enum channel_outcome refusal;
     ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
-    ck_assert_int_eq(told.outcome, NONE); /* never before the function has returned */
-    UNTIL(told.outcome != NONE);
-    ck_assert_int_eq(told.outcome, CHANNEL_DONE);
-    UNTIL(heard->len > 0);
-    ck_assert_str_eq(heard->str, "{\"type\":\"message\",\"body\":{\"a\":1}}\n");
+    ck_assert_int_eq(result.outcome, NONE); /* never before the function has returned */
+    UNTIL(result.outcome != NONE);
+    ck_assert_int_eq(result.outcome, CHANNEL_DONE);
+    UNTIL(received->len > 0);
+    ck_assert_str_eq(received->str, "{\"type\":\"message\",\"body\":{\"a\":1}}\n");
 }
 END_TEST
 
 START_TEST(each_call_gets_the_reply_with_its_id)
 {
-    static struct told first, second;
+    static struct result first, second;
     call("1", &first);
     call("2", &second);
-    UNTIL(strstr(heard->str, "\"body\":2}\n") != NULL);
-    uint64_t first_id = id_heard(0), second_id = id_heard(1);
+    UNTIL(strstr(received->str, "\"body\":2}\n") != NULL);
+    uint64_t first_id = id_received(0), second_id = id_received(1);
     ck_assert_uint_ne(first_id, second_id);
     reply(second_id, "\"two\"");
     UNTIL(second.outcome != NONE);
@@ -165,39 +165,39 @@ END_TEST
 
 START_TEST(a_question_takes_the_next_answer_of_its_types)
 {
-    static struct told told, called;
-    struct channel_order order = order_of("begin_handoff", NULL, NULL, &told);
+    static struct result result, called;
+    struct channel_order order = order_of("begin_handoff", NULL, NULL, &result);
     enum channel_outcome refusal;
-    ck_assert_ptr_nonnull(channel_ask(channels, &order, answers, &refusal));
+    ck_assert_ptr_nonnull(channel_request(channels, &order, responses, &refusal));
     call("0", &called);
-    UNTIL(strstr(heard->str, "\"body\":0}\n") != NULL);
-    say("{\"type\":\"other\"}\nnothing\n{\"type\":\"resume\",\"id\":1,\"state\":0}\n");
-    say("{\"type\":\"resume\",\"state\":{\"delay\":7}}\n");
-    UNTIL(told.outcome != NONE);
-    ck_assert_int_eq(told.outcome, CHANNEL_DONE);
-    ck_assert_str_eq(told.type, "resume");
-    ck_assert_str_eq(told.body, "{\"delay\":7}"); /* not what answered an older question */
+    UNTIL(strstr(received->str, "\"body\":0}\n") != NULL);
+    write_text("{\"type\":\"other\"}\nnothing\n{\"type\":\"resume\",\"id\":1,\"state\":0}\n");
+    write_text("{\"type\":\"resume\",\"state\":{\"delay\":7}}\n");
+    UNTIL(result.outcome != NONE);
+    ck_assert_int_eq(result.outcome, CHANNEL_DONE);
+    ck_assert_str_eq(result.type, "resume");
+    ck_assert_str_eq(result.body, "{\"delay\":7}"); /* not what answered an older question */
     ck_assert_int_eq(called.outcome, NONE);
 }
 END_TEST
 
 START_TEST(a_child_that_does_not_answer_is_not_waited_for)
 {
-    static struct told told, next;
-    struct channel_order order = order_of("message", "body", "1", &told);
+    static struct result result, next;
+    struct channel_order order = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
     order.timeout_ms = 500;
     ck_assert_ptr_nonnull(channel_call(channels, &order, &refusal));
-    UNTIL(strstr(heard->str, "\"body\":1}\n") != NULL); /* it is not told what comes too late */
-    UNTIL(told.outcome != NONE);
-    ck_assert_int_eq(told.outcome, CHANNEL_TIMEOUT);
+    UNTIL(strstr(received->str, "\"body\":1}\n") != NULL); /* it is not told what comes too late */
+    UNTIL(result.outcome != NONE);
+    ck_assert_int_eq(result.outcome, CHANNEL_TIMEOUT);
     call("2", &next);
-    UNTIL(strstr(heard->str, "\"body\":2}\n") != NULL);
-    reply(id_heard(0), "\"late\"");
-    reply(id_heard(1), "\"in time\"");
+    UNTIL(strstr(received->str, "\"body\":2}\n") != NULL);
+    reply(id_received(0), "\"late\"");
+    reply(id_received(1), "\"in time\"");
     UNTIL(next.outcome != NONE);
     ck_assert_str_eq(next.body, "\"in time\"");
-    ck_assert_uint_eq(told.calls, 1);
+    ck_assert_uint_eq(result.calls, 1);
 }
 END_TEST
 
@@ -205,11 +205,11 @@ START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
 {
     g_autofree char *body = g_strnfill(60000, '1');
     enum { MANY = 40 };
-    static struct told told[MANY];
+    static struct result result[MANY];
     unsigned taken = 0;
     enum channel_outcome refusal = CHANNEL_DONE;
     for (; taken < MANY; taken++) {
-        struct channel_order order = order_of("message", "body", body, &told[taken]);
+        struct channel_order order = order_of("message", "body", body, &result[taken]);
         order.timeout_ms = 1000; /* the first ones are written long before, on a busy machine too */
         if (channel_send(channels, &order, &refusal) == NULL) break;
         uv_run(&loop, UV_RUN_NOWAIT);
@@ -219,16 +219,16 @@ START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
     int quiet = child;
     child = -1; /* it does not read */
     for (unsigned i = 0; i < taken; i++)
-        UNTIL(told[i].outcome != NONE);
+        UNTIL(result[i].outcome != NONE);
     child = quiet;
-    ck_assert_int_eq(told[0].outcome, CHANNEL_DONE);
-    ck_assert_int_eq(told[taken - 1].outcome, CHANNEL_TIMEOUT);
+    ck_assert_int_eq(result[0].outcome, CHANNEL_DONE);
+    ck_assert_int_eq(result[taken - 1].outcome, CHANNEL_TIMEOUT);
     /* It reads again: whole lines only, and none of those that were dropped. */
-    static struct told last;
+    static struct result last;
     struct channel_order order = order_of("message", "body", "\"last\"", &last);
     ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
-    UNTIL(g_str_has_suffix(heard->str, "\"last\"}\n"));
-    g_auto(GStrv) lines = g_strsplit(heard->str, "\n", -1);
+    UNTIL(g_str_has_suffix(received->str, "\"last\"}\n"));
+    g_auto(GStrv) lines = g_strsplit(received->str, "\n", -1);
     unsigned count = g_strv_length(lines) - 1;
     ck_assert_uint_lt(count, taken);
     for (unsigned i = 0; i < count; i++)
@@ -238,9 +238,9 @@ END_TEST
 
 START_TEST(a_refusal_says_why)
 {
-    static struct told told;
+    static struct result result;
     g_autofree char *large = g_strnfill(LIMIT_MESSAGE_BYTES + 1, '1');
-    struct channel_order order = order_of("message", "body", "1", &told);
+    struct channel_order order = order_of("message", "body", "1", &result);
     enum channel_outcome refusal = CHANNEL_DONE;
     order.epoch = 4;
     ck_assert_ptr_null(channel_call(channels, &order, &refusal));
@@ -250,7 +250,7 @@ START_TEST(a_refusal_says_why)
     order.name = "db";
     ck_assert_ptr_null(channel_call(channels, &order, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_NONE);
-    order = order_of("message", "body", large, &told);
+    order = order_of("message", "body", large, &result);
     ck_assert_ptr_null(channel_call(channels, &order, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_TOO_LARGE);
 }
@@ -258,29 +258,29 @@ END_TEST
 
 START_TEST(what_a_child_says_last_is_heard)
 {
-    static struct told answered, lost;
-    call("1", &answered);
+    static struct result responded, lost;
+    call("1", &responded);
     call("2", &lost);
-    UNTIL(strstr(heard->str, "\"body\":2}\n") != NULL);
-    reply(id_heard(0), "\"bye\"");
+    UNTIL(strstr(received->str, "\"body\":2}\n") != NULL);
+    reply(id_received(0), "\"bye\"");
     close(child);
     child = -1;
     channels_end(channels, "web", 5, 1);
-    ck_assert_int_eq(answered.outcome, CHANNEL_DONE);
-    ck_assert_str_eq(answered.body, "\"bye\"");
+    ck_assert_int_eq(responded.outcome, CHANNEL_DONE);
+    ck_assert_str_eq(responded.body, "\"bye\"");
     ck_assert_int_eq(lost.outcome, CHANNEL_ENDED);
 }
 END_TEST
 
 START_TEST(a_child_that_closes_its_channel_has_none)
 {
-    static struct told told;
-    call("1", &told);
+    static struct result result;
+    call("1", &result);
     close(child);
     child = -1;
-    UNTIL(told.outcome != NONE);
-    ck_assert_int_eq(told.outcome, CHANNEL_ENDED);
-    struct channel_order order = order_of("message", "body", "1", &told);
+    UNTIL(result.outcome != NONE);
+    ck_assert_int_eq(result.outcome, CHANNEL_ENDED);
+    struct channel_order order = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
     ck_assert_ptr_null(channel_send(channels, &order, &refusal));
     ck_assert_int_eq(refusal, CHANNEL_NONE);
@@ -289,11 +289,11 @@ END_TEST
 
 START_TEST(the_next_process_of_a_name_takes_its_place)
 {
-    static struct told told, next;
-    call("1", &told);
+    static struct result result, next;
+    call("1", &result);
     int former = child;
     child = attach("web", 6, false);
-    ck_assert_int_eq(told.outcome, CHANNEL_ENDED);
+    ck_assert_int_eq(result.outcome, CHANNEL_ENDED);
     close(former);
     channels_end(channels, "web", 5, 1); /* late news */
     struct channel_order order = order_of("message", "body", "2", &next);
@@ -306,27 +306,27 @@ END_TEST
 
 START_TEST(a_line_that_was_cut_off_by_the_death_of_an_agent_ends)
 {
-    static struct told told;
+    static struct result result;
     close(child);
     child = attach("db", 9, true);
-    struct channel_order order = order_of("message", "body", "1", &told);
+    struct channel_order order = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
     order.name = "db";
     order.epoch = 9;
     ck_assert_ptr_nonnull(channel_send(channels, &order, &refusal));
-    UNTIL(told.outcome == CHANNEL_DONE);
-    UNTIL(heard->len > 1);
-    ck_assert_str_eq(heard->str, "\n{\"type\":\"message\",\"body\":1}\n");
+    UNTIL(result.outcome == CHANNEL_DONE);
+    UNTIL(received->len > 1);
+    ck_assert_str_eq(received->str, "\n{\"type\":\"message\",\"body\":1}\n");
 }
 END_TEST
 
 START_TEST(what_was_cancelled_is_not_sent)
 {
-    static struct told cancelled, told;
+    static struct result cancelled, result;
     channel_cancel(call("1", &cancelled));
-    call("2", &told);
-    UNTIL(strstr(heard->str, "\"body\":2}\n") != NULL);
-    ck_assert_ptr_null(strstr(heard->str, "\"body\":1"));
+    call("2", &result);
+    UNTIL(strstr(received->str, "\"body\":2}\n") != NULL);
+    ck_assert_ptr_null(strstr(received->str, "\"body\":1"));
     ck_assert_uint_eq(cancelled.calls, 0);
 }
 END_TEST
@@ -334,11 +334,11 @@ END_TEST
 /* The loop must get its turns, and the line that counts must come. */
 START_TEST(a_child_that_floods_is_listened_to_at_a_bounded_rate)
 {
-    static struct told told;
+    static struct result result;
     g_autofree char *line = g_strnfill(50000, 'x');
     line[49999] = '\n';
-    call("1", &told);
-    UNTIL(heard->len > 0);
+    call("1", &result);
+    UNTIL(received->len > 0);
     size_t written = 0, at = 0;
     uint64_t begin_ms = clock_boot_ms();
     while (written < 4 * CHANNEL_READ_BYTES) {
@@ -356,11 +356,11 @@ START_TEST(a_child_that_floods_is_listened_to_at_a_bounded_rate)
         if (size > 0) at = (at + (size_t)size) % 50000;
         uv_run(&loop, UV_RUN_NOWAIT);
     }
-    g_autofree char *answer = g_strdup_printf(
-        "{\"type\":\"reply\",\"id\":%" G_GUINT64_FORMAT ",\"body\":1}\n", id_heard(0));
-    while (write(child, answer, strlen(answer)) < 0)
+    g_autofree char *response = g_strdup_printf(
+        "{\"type\":\"reply\",\"id\":%" G_GUINT64_FORMAT ",\"body\":1}\n", id_received(0));
+    while (write(child, response, strlen(response)) < 0)
         uv_run(&loop, UV_RUN_NOWAIT);
-    UNTIL(told.outcome == CHANNEL_DONE);
+    UNTIL(result.outcome == CHANNEL_DONE);
 }
 END_TEST
 

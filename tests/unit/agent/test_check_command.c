@@ -32,7 +32,7 @@ static void run_command(char **command, size_t count, int64_t timeout_ms)
 {
     health.command = command;
     health.n_command = count;
-    look_after(BROOD__HEALTH__TYPE__EXEC, timeout_ms);
+    watch_health(BROOD__HEALTH__TYPE__EXEC, timeout_ms);
 }
 
 START_TEST(a_command_that_fails_is_told_of)
@@ -105,7 +105,7 @@ START_TEST(what_a_command_has_started_ends_with_it)
     char *leaving[] = {(char[]){"/bin/sh"}, (char[]){"-c"}, text};
     run_command(leaving, G_N_ELEMENTS(leaving), 3000);
     health.failures = 1000;
-    child_checks_look(checks, "web");
+    child_checks_update(checks, "web");
     pid_t helper = read_pid(path);
     for (int round = 0; round < PATIENCE_MS / 10 && kill(helper, 0) == 0; round++)
         run_for(10);

@@ -36,7 +36,7 @@ START_TEST(a_page_is_ready_with_2xx_and_3xx)
     await(BROOD__READY__TYPE__HTTP);
     run_until(&requests, 3, "it is asked");
     ck_assert_uint_eq(ready_count, 0);
-    answer = "HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n";
+    response = "HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n";
     run_until(&ready_count, 1, "it is ready");
     stop_serving();
 }
@@ -90,7 +90,7 @@ START_TEST(another_program_at_its_port_does_not_answer_for_it)
 {
     status.pid = begin_other(); /* and this process, which serves, is none of the child's */
     serve("HTTP/1.1 200 OK\r\n\r\n");
-    look_after(_i == 0 ? BROOD__HEALTH__TYPE__HTTP : BROOD__HEALTH__TYPE__TCP, PATIENCE_MS);
+    watch_health(_i == 0 ? BROOD__HEALTH__TYPE__HTTP : BROOD__HEALTH__TYPE__TCP, PATIENCE_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     g_autofree char *who = g_strdup_printf("pid %d (", getpid());
     expect_last(getenv("BROOD_NAME") == NULL ? who : "child '");
@@ -116,8 +116,8 @@ START_TEST(a_child_that_is_not_ready_in_time_is_told_of_with_the_reason)
 END_TEST
 
 static const struct {
-    const char *answer, *reason;
-} bad_answers[] = {
+    const char *response, *reason;
+} bad_responses[] = {
     {"HTTP/1.1 500 Oh\r\n\r\n", "status 500"},
     {"HTTP/1.1 503 Oh\r\nContent-Length: 8\r\n\r\n300 s\nbehind\n", "status 503: 300 s behind"},
     {"SSH-2.0-OpenSSH_9.2\r\n", "its answer is not HTTP"},
@@ -127,11 +127,11 @@ static const struct {
 
 START_TEST(a_page_that_is_not_well_is_told_of)
 {
-    serve(bad_answers[_i].answer);
-    look_after(BROOD__HEALTH__TYPE__HTTP, bad_answers[_i].answer == NULL ? 300 : PATIENCE_MS);
+    serve(bad_responses[_i].response);
+    watch_health(BROOD__HEALTH__TYPE__HTTP, bad_responses[_i].response == NULL ? 300 : PATIENCE_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     expect_last("its health check failed 2 times in a row; last: GET :");
-    expect_last(bad_answers[_i].reason);
+    expect_last(bad_responses[_i].reason);
     stop_serving();
 }
 END_TEST
@@ -207,13 +207,13 @@ START_TEST(another_process_is_another_matter)
     await(BROOD__READY__TYPE__NOTIFY);
     int end = attach();
     status.incarnation = watched.incarnation = 2;
-    child_checks_look(checks, "web");
+    child_checks_update(checks, "web");
     ck_assert_int_le(send(end, "READY=1", 7, MSG_NOSIGNAL), 7);
     uv_run(&loop, UV_RUN_NOWAIT);
     uv_run(&loop, UV_RUN_NOWAIT);
     ck_assert_uint_eq(ready_count, 0);
     watched.watch = WATCH_NOTHING;
-    child_checks_look(checks, "web");
+    child_checks_update(checks, "web");
     close(end);
 }
 END_TEST
@@ -232,7 +232,7 @@ Suite *suite_checks(void)
     tcase_add_loop_test(tests, another_program_at_its_port_does_not_answer_for_it, 0, 2);
     tcase_add_test(tests, a_child_that_is_not_ready_in_time_is_told_of_with_the_reason);
     tcase_add_loop_test(tests, a_page_that_is_not_well_is_told_of, 0,
-                        (int)G_N_ELEMENTS(bad_answers));
+                        (int)G_N_ELEMENTS(bad_responses));
     tcase_add_test(tests, a_notice_of_its_own_process_is_believed);
     tcase_add_test(tests, a_notice_of_a_stranger_is_not);
     tcase_add_test(tests, a_descriptor_that_comes_along_is_closed);

@@ -59,7 +59,7 @@ static void read_pipe(int fd)
 }
 
 /* Writes, and waits until it is in the file. */
-static void say(int fd, const char *text)
+static void write_text(int fd, const char *text)
 {
     size_t size = strlen(text);
     ck_assert_int_eq(write(fd, text, size), (ssize_t)size);
@@ -81,7 +81,7 @@ static GString *read_text(struct log_reader *reader)
     char buffer[7]; /* small, so that parts of lines are met */
     do {
         log_reader_fill(reader);
-        for (size_t size; (size = log_reader_take(reader, buffer, sizeof buffer)) > 0;)
+        for (size_t size; (size = log_reader_copy(reader, buffer, sizeof buffer)) > 0;)
             g_string_append_len(text, buffer, (gssize)size);
     } while (!log_reader_is_at_end(reader));
     return text;
@@ -99,7 +99,7 @@ static void expect_tail(struct log_filter filter, uint64_t tail, const char *exp
     g_autoptr(GString) text = read_text(reader);
     char buffer[100];
     if (log_reader_show_open_lines(reader))
-        g_string_append_len(text, buffer, (gssize)log_reader_take(reader, buffer, sizeof buffer));
+        g_string_append_len(text, buffer, (gssize)log_reader_copy(reader, buffer, sizeof buffer));
     ck_assert_str_eq(text->str, expected);
     log_reader_free(reader);
 }
@@ -112,7 +112,7 @@ static const struct log_reader_options following = {.filter = {true, true, 0, 0,
 
 START_TEST(streams_are_kept_in_the_order_of_arrival)
 {
-    say(out_fd, "one\n"), say(err_fd, "two\n"), say(out_fd, "three\nfour\n");
+    write_text(out_fd, "one\n"), write_text(err_fd, "two\n"), write_text(out_fd, "three\nfour\n");
     expect_tail(both, 100, "one\ntwo\nthree\nfour\n");
     expect_tail(only_out, 100, "one\nthree\nfour\n");
     expect_tail(only_err, 100, "two\n");
@@ -121,7 +121,7 @@ END_TEST
 
 START_TEST(a_tail_counts_lines_of_what_was_asked_for)
 {
-    say(out_fd, "one\ntwo\n"), say(err_fd, "bad\n"), say(out_fd, "three\n\n");
+    write_text(out_fd, "one\ntwo\n"), write_text(err_fd, "bad\n"), write_text(out_fd, "three\n\n");
     expect_tail(both, 2, "three\n\n");
     expect_tail(only_err, 1, "bad\n");
     expect_tail(only_out, 3, "two\nthree\n\n");
@@ -131,7 +131,8 @@ END_TEST
 
 START_TEST(a_line_may_come_in_parts)
 {
-    say(out_fd, "half "), say(out_fd, "of it"), say(out_fd, "\nnext\n"), say(out_fd, "open");
+    write_text(out_fd, "half "), write_text(out_fd, "of it"), write_text(out_fd, "\nnext\n"),
+        write_text(out_fd, "open");
     expect_tail(only_out, 100, "half of it\nnext\nopen");
     expect_tail(only_out, 2, "next\nopen");
     expect_tail(only_out, 1, "open");
@@ -140,9 +141,10 @@ END_TEST
 
 START_TEST(a_line_of_one_stream_is_whole_though_the_other_one_speaks_meanwhile)
 {
-    say(out_fd, "copied 3 "), say(err_fd, "careful\n"), say(out_fd, "of 4 "), say(err_fd, "slow\n");
+    write_text(out_fd, "copied 3 "), write_text(err_fd, "careful\n"), write_text(out_fd, "of 4 "),
+        write_text(err_fd, "slow\n");
     struct log_reader *reader = open_reader(following, 0);
-    say(out_fd, "files\n");
+    write_text(out_fd, "files\n");
     expect_text(reader, "copied 3 of 4 files\n");
     log_reader_free(reader);
     expect_tail(both, 1, "copied 3 of 4 files\n");
@@ -155,14 +157,14 @@ END_TEST
 START_TEST(a_follower_may_see_a_line_before_its_end_and_then_nothing_stands_within_it)
 {
     struct log_reader *reader = open_reader(following, 100);
-    say(out_fd, "name? ");
+    write_text(out_fd, "name? ");
     expect_text(reader, "");
     ck_assert(log_reader_show_open_lines(reader));
     expect_text(reader, "name? ");
     ck_assert(!log_reader_show_open_lines(reader));
-    say(err_fd, "hurry\n");
+    write_text(err_fd, "hurry\n");
     expect_text(reader, "\nhurry\n");
-    say(out_fd, "Ada\n");
+    write_text(out_fd, "Ada\n");
     expect_text(reader, "Ada\n");
     log_reader_free(reader);
 }
@@ -170,10 +172,10 @@ END_TEST
 
 START_TEST(each_process_begins_with_a_line_of_its_own)
 {
-    say(out_fd, "begins\nfatal");
+    write_text(out_fd, "begins\nfatal");
     close(out_fd), close(err_fd);
     attach("web", 6);
-    say(out_fd, "begins\n");
+    write_text(out_fd, "begins\n");
     expect_tail(both, 100, "begins\nfatal\nbegins\n");
     expect_tail(both, 2, "fatal\nbegins\n");
     expect_tail(both, 1, "begins\n");
@@ -182,9 +184,9 @@ END_TEST
 
 START_TEST(who_does_not_follow_comes_to_an_end)
 {
-    say(out_fd, "one\ntwo\n");
+    write_text(out_fd, "one\ntwo\n");
     struct log_reader *reader = open_reader((struct log_reader_options){.filter = both}, 1);
-    say(out_fd, "three\n");
+    write_text(out_fd, "three\n");
     expect_text(reader, "two\n");
     log_reader_free(reader);
 }
@@ -193,7 +195,7 @@ END_TEST
 START_TEST(each_line_can_have_its_time)
 {
     struct log_reader_options options = {.filter = both, .timestamps = true};
-    say(out_fd, "one "), say(err_fd, "two\n"), say(out_fd, "more\n");
+    write_text(out_fd, "one "), write_text(err_fd, "two\n"), write_text(out_fd, "more\n");
     struct log_reader *reader = open_reader(options, 100);
     g_autoptr(GString) text = read_text(reader);
     ck_assert_msg(g_regex_match_simple("^20[-0-9]{8}T[0-9:]{8}\\.[0-9]{3}Z two\n"
@@ -214,14 +216,14 @@ START_TEST(a_file_that_was_moved_or_removed_is_made_anew)
     g_autofree char *file = newest_file(), *moved = g_strconcat(file, "-old", NULL);
     g_autofree char *command = g_strdup_printf("rm -rf %s", directory);
     struct log_reader *reader = open_reader(following, 100);
-    say(out_fd, "one\n");
+    write_text(out_fd, "one\n");
     expect_text(reader, "one\n");
     ck_assert_int_eq(g_rename(file, moved), 0);
-    say(out_fd, "two\n");
+    write_text(out_fd, "two\n");
     expect_text(reader, "two\n");
     expect_tail(both, 100, "two\n");
     ck_assert(g_spawn_command_line_sync(command, NULL, NULL, NULL, NULL));
-    say(out_fd, "three\n");
+    write_text(out_fd, "three\n");
     expect_text(reader, "three\n");
     expect_tail(both, 100, "three\n");
     log_reader_free(reader);
@@ -233,11 +235,11 @@ START_TEST(a_file_that_was_cut_has_less_to_say)
     g_autofree char *file = newest_file();
     struct log_reader *reader = open_reader(following, 100);
     struct log_reader *slow = open_reader((struct log_reader_options){.filter = both}, 100);
-    say(out_fd, "a long line\nanother one\n");
+    write_text(out_fd, "a long line\nanother one\n");
     expect_text(reader, "a long line\nanother one\n");
     ck_assert_int_eq(truncate(file, 0), 0);
     expect_text(slow, "");
-    say(out_fd, "new\n");
+    write_text(out_fd, "new\n");
     expect_text(reader, "new\n");
     expect_tail(both, 100, "new\n");
     log_reader_free(slow), log_reader_free(reader);
@@ -247,14 +249,14 @@ END_TEST
 START_TEST(what_the_disk_refuses_is_counted_where_it_is_missing)
 {
     g_autofree char *path = g_build_filename(directory, "web", NULL);
-    say(out_fd, "one\n");
+    write_text(out_fd, "one\n");
     g_autofree char *moved = g_strconcat(path, "-moved", NULL);
     ck_assert_int_eq(g_rename(path, moved), 0);
     ck_assert(g_file_set_contents(path, "", 0, NULL)); /* no directory, so no file in it */
-    say(out_fd, "lost\n"), say(out_fd, "lost too\n");
+    write_text(out_fd, "lost\n"), write_text(out_fd, "lost too\n");
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(g_rename(moved, path), 0);
-    say(out_fd, "two\n");
+    write_text(out_fd, "two\n");
     struct log_reader *reader = open_reader((struct log_reader_options){.filter = only_out}, 100);
     g_autoptr(GString) text = read_text(reader);
     ck_assert_msg(g_regex_match_simple("^one\nbrood: about [0-9]{2} bytes of output are lost here: "
@@ -302,10 +304,10 @@ END_TEST
 
 START_TEST(a_loss_that_is_reported_after_the_end_removes_no_output)
 {
-    say(out_fd, "kept\n");
+    write_text(out_fd, "kept\n");
     logs_close(logs);
     logs = logs_open(&loop, directory, NULL); /* the next agent, which finds the process ended */
-    logs_tell_lost(logs, "web", 5, 1, 42);
+    logs_report_lost(logs, "web", 5, 1, 42);
     while (!logs_settle(logs, "web")) {}
     struct log_reader *reader = open_reader(following, 10);
     g_autoptr(GString) text = read_text(reader);
@@ -356,7 +358,7 @@ START_TEST(files_are_rotated_and_read_as_one)
     attach("web", 6);
     for (int i = 0; i < 12; i++) {
         g_autofree char *line = g_strdup_printf("line %d\n", i);
-        say(out_fd, line);
+        write_text(out_fd, line);
     }
     g_autofree char *third = g_build_filename(directory, "web", LOG_FILE_NAME ".3", NULL);
     g_autofree char *second = g_build_filename(directory, "web", LOG_FILE_NAME ".2", NULL);
@@ -371,13 +373,13 @@ START_TEST(a_follower_reads_on_over_rotations)
 {
     limits.max_bytes = 60, limits.keep = 3;
     attach("web", 6);
-    say(out_fd, "first\n");
+    write_text(out_fd, "first\n");
     struct log_reader *reader = open_reader(following, 1);
     expect_text(reader, "first\n");
     g_autoptr(GString) expected = g_string_new(NULL);
     for (int i = 0; i < 5; i++) {
         g_autofree char *line = g_strdup_printf("line %d\n", i);
-        say(out_fd, line);
+        write_text(out_fd, line);
         g_string_append(expected, line);
     }
     expect_text(reader, expected->str);
@@ -388,9 +390,9 @@ END_TEST
 
 START_TEST(an_epoch_can_be_asked_for)
 {
-    say(out_fd, "old\n");
+    write_text(out_fd, "old\n");
     attach("web", 6);
-    say(out_fd, "new\n");
+    write_text(out_fd, "new\n");
     expect_tail((struct log_filter){true, true, 5, 0, 0}, 100, "old\n");
     expect_tail((struct log_filter){true, true, 6, 0, 0}, 100, "new\n");
     expect_tail((struct log_filter){true, true, 0, 6, 0}, 100, "new\n");
@@ -402,7 +404,7 @@ START_TEST(nothing_written_yet_is_an_empty_text_that_may_grow)
 {
     struct log_reader *reader = open_reader(following, 100);
     expect_text(reader, "");
-    say(out_fd, "now\n");
+    write_text(out_fd, "now\n");
     expect_text(reader, "now\n");
     log_reader_free(reader);
 }
@@ -413,7 +415,7 @@ START_TEST(long_lines_and_any_bytes_come_back_as_they_were)
     g_autofree char *line = g_strnfill(50000, 'x');
     memcpy(line + 100, "\r\t\x01 stdout 1.1 ", 15);
     g_autofree char *text = g_strconcat(line, "\n", NULL);
-    say(out_fd, text);
+    write_text(out_fd, text);
     expect_tail(only_out, 1, text);
 }
 END_TEST
@@ -428,7 +430,7 @@ START_TEST(old_output_of_what_is_gone_is_removed)
 {
     static const char *const names[] = {"db", "gone", "fresh"};
     char *files[3];
-    say(out_fd, "x\n"); /* of `web`, which still writes */
+    write_text(out_fd, "x\n"); /* of `web`, which still writes */
     for (int i = 0; i < 3; i++) {
         g_autofree char *path = logs_child_directory(logs, names[i]);
         files[i] = g_build_filename(path, LOG_FILE_NAME, NULL);
@@ -454,7 +456,7 @@ static void count_change(void *data)
 
 START_TEST(the_last_words_of_a_process_are_read_to_their_end_and_told_once)
 {
-    say(err_fd, "warming up\n");
+    write_text(err_fd, "warming up\n");
     ck_assert_int_eq(write(err_fd, "no database\n", 12), 12); /* the loop has not read it yet */
     close(err_fd);
     err_fd = -1;
@@ -474,7 +476,7 @@ START_TEST(a_watch_is_told_of_its_child_alone)
     int changes = 0;
     struct logs_watch *watch = logs_watch(logs, "web", count_change, &changes);
     struct logs_watch *other = logs_watch(logs, "db", count_change, &changes);
-    say(out_fd, "x\n");
+    write_text(out_fd, "x\n");
     uint64_t end_ms = clock_boot_ms() + PATIENCE_MS;
     while (changes == 0) {
         ck_assert(clock_boot_ms() < end_ms);
@@ -482,7 +484,7 @@ START_TEST(a_watch_is_told_of_its_child_alone)
     }
     ck_assert_int_eq(changes, 1);
     logs_unwatch(other), logs_unwatch(watch);
-    say(out_fd, "y\n");
+    write_text(out_fd, "y\n");
     uv_run(&loop, UV_RUN_NOWAIT);
     ck_assert_int_eq(changes, 1);
 }

@@ -27,7 +27,7 @@ int main(void)
         suite_launch,
         suite_exit_reason,
         suite_port_owner,
-        suite_http_answer,
+        suite_http_response,
         suite_start_diagnosis,
         suite_last_words,
         suite_secret_mask,

@@ -83,12 +83,12 @@ static void tear_down(void)
         }                                                                                          \
     } while (0)
 
-static void on_done(const struct client_response *answer, void *data)
+static void on_done(const struct client_response *response, void *data)
 {
     struct got *got = data;
-    if (answer->outcome == CLIENT_RESPONDED) {
-        got->status = answer->status;
-        g_string_append_len(got->text, answer->body, (gssize)answer->size);
+    if (response->outcome == CLIENT_RESPONDED) {
+        got->status = response->status;
+        g_string_append_len(got->text, response->body, (gssize)response->size);
     }
     got->done = true;
 }
@@ -106,7 +106,7 @@ static struct client_call *post(const char *body, struct got *got)
 }
 
 /* The next line that a child hears. */
-static char *hear(int child)
+static char *read_line(int child)
 {
     GString *line = g_string_new(NULL);
     char byte = 0;
@@ -143,7 +143,7 @@ START_TEST(each_child_that_is_called_answers_for_itself)
          "],"
          "\"body\":{\"n\":  12345678901234567890}}",
          &got);
-    g_autofree char *line = hear(children[0]);
+    g_autofree char *line = read_line(children[0]);
     ck_assert_msg(g_str_has_suffix(line, "\"body\":{\"n\":12345678901234567890}}\n"), "%s", line);
     reply_to(children[0], line, "[0.10]");
     UNTIL(got.done);
@@ -164,7 +164,7 @@ START_TEST(a_message_is_answered_once_the_socket_has_it)
          "\"body\":\"hi\"}",
          &got);
     expect_text(&got, 200, "{\"replies\":[{\"name\":\"c0\",\"status\":\"ok\",\"ms\":");
-    g_autofree char *line = hear(children[0]);
+    g_autofree char *line = read_line(children[0]);
     ck_assert_str_eq(line, "{\"type\":\"message\",\"body\":\"hi\"}\n");
 }
 END_TEST
@@ -174,7 +174,7 @@ START_TEST(a_process_that_ends_leaves_the_outcome_unknown)
     struct got got;
     post("{\"call\":true,\"timeout_ms\":60000,\"to\":[{\"name\":\"c0\",\"epoch\":5}],\"body\":1}",
          &got);
-    g_free(hear(children[0]));
+    g_free(read_line(children[0]));
     channels_end(channels, "c0", 5, 1);
     expect_text(&got, 200, "\"status\":\"error\",\"code\":\"unknown_outcome\"");
 }
@@ -187,13 +187,13 @@ START_TEST(a_caller_that_goes_away_leaves_nothing_behind)
         post("{\"call\":true,\"timeout_ms\":600000,\"to\":[{\"name\":\"c0\",\"epoch\":5}],"
              "\"body\":1}",
              &got);
-    g_free(hear(children[0]));
+    g_free(read_line(children[0]));
     client_cancel(call);
     g_string_free(got.text, TRUE);
     /* The next one is served, and the fixture's end finds all closed. */
     post("{\"call\":true,\"timeout_ms\":60000,\"to\":[{\"name\":\"c0\",\"epoch\":5}],\"body\":2}",
          &got);
-    g_autofree char *line = hear(children[0]);
+    g_autofree char *line = read_line(children[0]);
     reply_to(children[0], line, "3");
     expect_text(&got, 200, "\"body\":3");
 }
@@ -204,7 +204,7 @@ START_TEST(it_closes_while_a_child_is_called)
     struct got got;
     post("{\"call\":true,\"timeout_ms\":600000,\"to\":[{\"name\":\"c0\",\"epoch\":5}],\"body\":1}",
          &got);
-    g_free(hear(children[0]));
+    g_free(read_line(children[0]));
     agent_http_close(http);
     http = NULL;
     UNTIL(got.done);

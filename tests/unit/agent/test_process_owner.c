@@ -56,7 +56,7 @@ static bool has_a_leader(const struct process_owner *weak)
 
 /* In a session of its own: the one that the tests run in may have been begun outside of their
  * namespace of processes, and getsid then says 0. */
-static int ask_within_a_session(void)
+static int check_within_a_session(void)
 {
     if (setsid() < 0) return 1;
     struct process_owner weak = web;
@@ -91,7 +91,7 @@ END_TEST
 START_TEST(without_cgroups_all_of_its_session_are_its_own)
 {
     pid_t leader = fork();
-    if (leader == 0) _exit(ask_within_a_session());
+    if (leader == 0) _exit(check_within_a_session());
     int status = 1;
     ck_assert_int_eq(waitpid(leader, &status, 0), leader);
     ck_assert_int_eq(status, 0);

@@ -4,23 +4,23 @@
 
 #include <signal.h>
 
-static void hear(bool of_warden, void *data)
+static void on_signal(bool of_warden, void *data)
 {
-    int *heard = data;
+    int *received = data;
     ck_assert(!of_warden);
-    if (++*heard == 1) raise(SIGTERM);
+    if (++*received == 1) raise(SIGTERM);
     else stop_signal_close();
 }
 
 START_TEST(one_that_comes_while_another_is_acted_on_is_heard)
 {
     uv_loop_t loop;
-    int heard = 0;
+    int received = 0;
     ck_assert_int_eq(uv_loop_init(&loop), 0);
-    stop_signal_open(&loop, hear, &heard);
+    stop_signal_open(&loop, on_signal, &received);
     raise(SIGTERM);
     uv_run(&loop, UV_RUN_DEFAULT);
-    ck_assert_int_eq(heard, 2);
+    ck_assert_int_eq(received, 2);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
 }
 END_TEST

@@ -56,7 +56,7 @@ void guardian_set_deadline(uint64_t deadline_ms)
     (void)deadline_ms;
 }
 
-void link_tell_fenced(void)
+void link_notify_fenced(void)
 {
 }
 

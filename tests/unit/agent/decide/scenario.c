@@ -68,7 +68,7 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
                                    signal_to_name(effect->signal), effect->kill_after_ms);
         }
         break;
-    case EFFECT_ASK_RUNNER: g_string_append_printf(text, "ask runner %s", effect->name); break;
+    case EFFECT_RUNNER_REQUEST: g_string_append_printf(text, "ask runner %s", effect->name); break;
     case EFFECT_EXTEND:
         g_string_append_printf(text, "extend %s %" G_GINT64_FORMAT, effect->name,
                                effect->kill_after_ms);
@@ -77,11 +77,11 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
         g_string_append_printf(text, "signal %s %s", effect->name, signal_to_name(effect->signal));
         break;
     case EFFECT_CHECK: break;
-    case EFFECT_HANDOFF_ASK: g_string_append_printf(text, "ask %s", effect->name); break;
+    case EFFECT_HANDOFF_REQUEST: g_string_append_printf(text, "ask %s", effect->name); break;
     case EFFECT_REPORT_DEAD: g_string_append_printf(text, "report %s dead", effect->name); break;
     case EFFECT_REPORT_STUCK: g_string_append_printf(text, "report %s stuck", effect->name); break;
-    case EFFECT_CONFLICT_ASK: g_string_append_printf(text, "tell %s", effect->name); break;
-    case EFFECT_HANDOFF_GIVE: g_string_append_printf(text, "give %s", effect->name); break;
+    case EFFECT_CONFLICT_REQUEST: g_string_append_printf(text, "tell %s", effect->name); break;
+    case EFFECT_HANDOFF_DELIVER: g_string_append_printf(text, "give %s", effect->name); break;
     case EFFECT_SAVE: g_string_append_printf(text, "save %s", effect->name); break;
     case EFFECT_FORGET: g_string_append_printf(text, "forget %s", effect->name); break;
     case EFFECT_REPORT: {
@@ -101,13 +101,13 @@ bool step(struct scenario *s, const struct supervisor_event *event)
 {
     g_autoptr(GError) error = NULL;
     g_array_set_size(s->effects.items, 0);
-    bool taken = supervisor_step(s->supervisor, s->now_ms, SCENARIO_WALL_MS + s->now_ms, event,
-                                 &s->effects, &error);
-    ck_assert(taken == (error == NULL));
-    if (!taken) ck_assert_uint_eq(s->effects.items->len, 0);
+    bool accepted = supervisor_step(s->supervisor, s->now_ms, SCENARIO_WALL_MS + s->now_ms, event,
+                                    &s->effects, &error);
+    ck_assert(accepted == (error == NULL));
+    if (!accepted) ck_assert_uint_eq(s->effects.items->len, 0);
     for (guint i = 0; i < s->effects.items->len; i++)
         describe(s, &g_array_index(s->effects.items, struct supervisor_effect, i));
-    return taken;
+    return accepted;
 }
 
 /* ---------------------------------------------------------------- assignments */
@@ -274,9 +274,10 @@ static bool want(struct scenario *s, const char *words, Brood__Assignment__Want 
     Brood__Assignment *assignment = assignment_of(words, ++s->index);
     assignment->want = wanted;
     s->index = MAX(s->index, assignment->index);
-    bool taken = step(s, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
+    bool accepted =
+        step(s, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
     brood__assignment__free_unpacked(assignment, NULL);
-    return taken;
+    return accepted;
 }
 
 bool want_up(struct scenario *s, const char *words)
@@ -410,7 +411,7 @@ bool unhealthy(struct scenario *s, const char *name, const char *why)
     return step(s, &event);
 }
 
-bool says(struct scenario *s, const char *name, const char *text)
+bool sends_status(struct scenario *s, const char *name, const char *text)
 {
     struct supervisor_event event = about(s, EVENT_STATUS_TEXT, name);
     event.text = text;

@@ -55,7 +55,7 @@ bool fenced(struct scenario *s, const char *name);
 bool unkillable(struct scenario *s, const char *name); /* it was killed, and lives on */
 bool ready(struct scenario *s, const char *name);
 bool unhealthy(struct scenario *s, const char *name, const char *why);
-bool says(struct scenario *s, const char *name, const char *text);
+bool sends_status(struct scenario *s, const char *name, const char *text);
 void timer(struct scenario *s);
 void lease_until(struct scenario *s, uint64_t end_ms);
 void no_lease(struct scenario *s);

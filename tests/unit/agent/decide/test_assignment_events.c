@@ -18,23 +18,23 @@ static void tear_down(void)
 /* `wanted`: assignments as scenario.h words them, "-" before one that is to stop; up to NULL. */
 static void carry_out(const char *const *wanted, bool whole)
 {
-    Brood__Assignments answer = BROOD__ASSIGNMENTS__INIT;
+    Brood__Assignments response = BROOD__ASSIGNMENTS__INIT;
     Brood__Assignment *assignments[8];
-    for (; wanted[answer.n_assignments] != NULL; answer.n_assignments++) {
-        const char *words = wanted[answer.n_assignments];
+    for (; wanted[response.n_assignments] != NULL; response.n_assignments++) {
+        const char *words = wanted[response.n_assignments];
         Brood__Assignment *assignment =
             assignment_of(words[0] == '-' ? words + 1 : words, ++s->index);
         if (words[0] == '-') assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
-        assignments[answer.n_assignments] = assignment;
+        assignments[response.n_assignments] = assignment;
     }
-    answer.assignments = assignments;
+    response.assignments = assignments;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, s->supervisor, &answer, whole);
+    assignment_events_from_assignments(&batch, s->supervisor, &response, whole);
     for (guint i = 0; i < batch.events->len; i++)
         step(s, &g_array_index(batch.events, struct supervisor_event, i));
     assignment_events_close(&batch);
-    for (size_t i = 0; i < answer.n_assignments; i++)
+    for (size_t i = 0; i < response.n_assignments; i++)
         brood__assignment__free_unpacked(assignments[i], NULL);
 }
 
@@ -97,14 +97,14 @@ START_TEST(a_registration_disowns_what_belongs_elsewhere)
     g_string_truncate(s->text, 0);
     Brood__LiveChild gone = BROOD__LIVE_CHILD__INIT;
     Brood__LiveChild *kill[] = {&gone};
-    Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
+    Brood__AgentRegistered response = BROOD__AGENT_REGISTERED__INIT;
     gone.name = (char *)(uintptr_t)"a";
     gone.epoch = 3;
-    answer.kill = kill;
-    answer.n_kill = 1;
+    response.kill = kill;
+    response.n_kill = 1;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_registration(&batch, &answer);
+    assignment_events_from_registration(&batch, &response);
     ck_assert_uint_eq(batch.events->len, 1);
     step(s, &g_array_index(batch.events, struct supervisor_event, 0));
     expect(s, "forget a; kill a");
@@ -118,14 +118,14 @@ START_TEST(one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile)
     g_string_truncate(s->text, 0);
     Brood__LiveChild older = BROOD__LIVE_CHILD__INIT;
     Brood__LiveChild *conflict[] = {&older};
-    Brood__AgentRegistered answer = BROOD__AGENT_REGISTERED__INIT;
+    Brood__AgentRegistered response = BROOD__AGENT_REGISTERED__INIT;
     older.name = (char *)(uintptr_t)"a";
     older.epoch = 3;
-    answer.conflict = conflict;
-    answer.n_conflict = 1;
+    response.conflict = conflict;
+    response.n_conflict = 1;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_registration(&batch, &answer);
+    assignment_events_from_registration(&batch, &response);
     ck_assert_uint_eq(batch.events->len, 1);
     step(s, &g_array_index(batch.events, struct supervisor_event, 0));
     expect(s, "tell a");
@@ -140,12 +140,12 @@ START_TEST(assignments_without_a_name_are_skipped)
 {
     Brood__Assignment nameless = BROOD__ASSIGNMENT__INIT;
     Brood__Assignment *assignments[] = {&nameless};
-    Brood__Assignments answer = BROOD__ASSIGNMENTS__INIT;
-    answer.assignments = assignments;
-    answer.n_assignments = 1;
+    Brood__Assignments response = BROOD__ASSIGNMENTS__INIT;
+    response.assignments = assignments;
+    response.n_assignments = 1;
     struct assignment_events batch;
     assignment_events_open(&batch);
-    assignment_events_from_assignments(&batch, s->supervisor, &answer, true);
+    assignment_events_from_assignments(&batch, s->supervisor, &response, true);
     ck_assert_uint_eq(batch.events->len, 0);
     assignment_events_close(&batch);
 }

@@ -26,8 +26,8 @@ static void await(Brood__Ready__Type type, int64_t timeout_ms, uint64_t now_ms)
     check_enter(&check, CHECK_READINESS, &spec, now_ms, 0, now_ms);
 }
 
-static void look_after(Brood__Health__Type type, int64_t interval_ms, uint32_t failures,
-                       uint64_t now_ms)
+static void watch_health(Brood__Health__Type type, int64_t interval_ms, uint32_t failures,
+                         uint64_t now_ms)
 {
     spec.health = &health;
     health.type = type;
@@ -36,11 +36,11 @@ static void look_after(Brood__Health__Type type, int64_t interval_ms, uint32_t f
     check_enter(&check, CHECK_HEALTH, &spec, 0, 0, now_ms);
 }
 
-static struct check_decision said(const char *text, uint64_t now_ms)
+static struct check_decision notified(const char *text, uint64_t now_ms)
 {
     struct notify_message message;
     notify_message_parse(&message, text, strlen(text));
-    return check_noticed(&check, &message, now_ms);
+    return check_notified(&check, &message, now_ms);
 }
 
 static void expect_verdict(struct check_decision decision, enum check_verdict verdict)
@@ -76,7 +76,7 @@ START_TEST(readiness_is_asked_for_at_once_and_then_less_often)
     uint64_t now_ms = 1001, wait_ms = 0;
     for (int i = 0; i < 20; i++) {
         bool explains = now_ms >= 4000 && now_ms - wait_ms < 4000;
-        expect_verdict(check_answered(&check, false, "port 1: refused", now_ms),
+        expect_verdict(check_probe_done(&check, false, "port 1: refused", now_ms),
                        explains ? CHECK_UNREADY : CHECK_WAIT);
         ck_assert_uint_ge(check_deadline_ms(&check) - now_ms, wait_ms);
         wait_ms = check_deadline_ms(&check) - now_ms;
@@ -85,7 +85,7 @@ START_TEST(readiness_is_asked_for_at_once_and_then_less_often)
         expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
     }
     ck_assert_uint_eq(wait_ms, 1000);
-    expect_verdict(check_answered(&check, true, "", now_ms), CHECK_PASSED);
+    expect_verdict(check_probe_done(&check, true, "", now_ms), CHECK_PASSED);
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
 }
 END_TEST
@@ -94,7 +94,7 @@ START_TEST(a_child_that_is_not_ready_in_time_has_failed_with_what_was_seen_last)
 {
     await(BROOD__READY__TYPE__TCP, 500, 1000);
     expect_verdict(check_due(&check, 1000), CHECK_PROBE);
-    check_answered(&check, false, "port 1: refused", 1000);
+    check_probe_done(&check, false, "port 1: refused", 1000);
     expect_failure(check_due(&check, 1500), BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT,
                    "not ready within 500 ms: port 1: refused");
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
@@ -104,18 +104,19 @@ END_TEST
 START_TEST(no_failure_counts_in_the_start_period_until_a_check_was_good)
 {
     health.start_period_ms = 1000;
-    look_after(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0); /* it was started at 0 */
+    watch_health(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0); /* it was started at 0 */
     for (uint64_t now_ms = 100; now_ms < 1000; now_ms += 100)
-        expect_verdict(check_answered(&check, false, "no", now_ms), CHECK_WAIT);
-    expect_verdict(check_answered(&check, false, "no", 1000), CHECK_WAIT);
-    expect_failure(check_answered(&check, false, "no", 1100), BROOD__CHILD_STATUS__FAILURE__HEALTH,
+        expect_verdict(check_probe_done(&check, false, "no", now_ms), CHECK_WAIT);
+    expect_verdict(check_probe_done(&check, false, "no", 1000), CHECK_WAIT);
+    expect_failure(check_probe_done(&check, false, "no", 1100),
+                   BROOD__CHILD_STATUS__FAILURE__HEALTH,
                    "its health check failed 2 times in a row; last: no");
     set_up();
     health.start_period_ms = 1000;
-    look_after(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0);
-    expect_verdict(check_answered(&check, true, "", 100), CHECK_WAIT);
-    expect_verdict(check_answered(&check, false, "no", 200), CHECK_WAIT);
-    expect_verdict(check_answered(&check, false, "no", 300), CHECK_FAILED);
+    watch_health(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0);
+    expect_verdict(check_probe_done(&check, true, "", 100), CHECK_WAIT);
+    expect_verdict(check_probe_done(&check, false, "no", 200), CHECK_WAIT);
+    expect_verdict(check_probe_done(&check, false, "no", 300), CHECK_FAILED);
 }
 END_TEST
 
@@ -123,12 +124,12 @@ START_TEST(a_notice_makes_it_ready_and_none_is_a_failure)
 {
     await(BROOD__READY__TYPE__NOTIFY, 500, 1000);
     expect_verdict(check_due(&check, 1499), CHECK_WAIT);
-    expect_verdict(said("WATCHDOG=1", 1499), CHECK_WAIT);
+    expect_verdict(notified("WATCHDOG=1", 1499), CHECK_WAIT);
     expect_failure(check_due(&check, 1500), BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT,
                    "not ready within 500 ms: no READY=1 came to its NOTIFY_SOCKET");
     set_up();
     await(BROOD__READY__TYPE__NOTIFY, 500, 1000);
-    expect_verdict(said("READY=1", 1400), CHECK_PASSED);
+    expect_verdict(notified("READY=1", 1400), CHECK_PASSED);
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
 }
 END_TEST
@@ -136,7 +137,7 @@ END_TEST
 START_TEST(a_daemon_may_ask_for_more_time)
 {
     await(BROOD__READY__TYPE__NOTIFY, 500, 1000);
-    said("EXTEND_TIMEOUT_USEC=2000000", 1400);
+    notified("EXTEND_TIMEOUT_USEC=2000000", 1400);
     expect_verdict(check_due(&check, 3399), CHECK_WAIT);
     expect_verdict(check_due(&check, 3400), CHECK_FAILED);
 }
@@ -145,17 +146,17 @@ END_TEST
 START_TEST(so_many_failures_in_a_row_are_one_too_many)
 {
     uint64_t now_ms = 10000;
-    look_after(BROOD__HEALTH__TYPE__HTTP, 1000, 3, now_ms);
-    static const bool answers[] = {true, false, false, true, false, false};
-    for (size_t i = 0; i < G_N_ELEMENTS(answers); i++) {
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 1000, 3, now_ms);
+    static const bool results[] = {true, false, false, true, false, false};
+    for (size_t i = 0; i < G_N_ELEMENTS(results); i++) {
         now_ms = check_deadline_ms(&check);
         expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
-        expect_verdict(check_answered(&check, answers[i], "status 503", now_ms + 7), CHECK_WAIT);
+        expect_verdict(check_probe_done(&check, results[i], "status 503", now_ms + 7), CHECK_WAIT);
         ck_assert_uint_eq(check_deadline_ms(&check), now_ms + 1000); /* from start to start */
     }
     now_ms += 1000;
     expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
-    expect_failure(check_answered(&check, false, "status 500", now_ms),
+    expect_failure(check_probe_done(&check, false, "status 500", now_ms),
                    BROOD__CHILD_STATUS__FAILURE__HEALTH,
                    "its health check failed 3 times in a row; last: status 500");
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
@@ -164,12 +165,12 @@ END_TEST
 
 START_TEST(one_failure_may_be_enough)
 {
-    look_after(BROOD__HEALTH__TYPE__EXEC, 1000, 1, 0);
+    watch_health(BROOD__HEALTH__TYPE__EXEC, 1000, 1, 0);
     uint64_t now_ms = check_deadline_ms(&check);
     ck_assert_uint_ge(now_ms, 500);
     ck_assert_uint_le(now_ms, 1000);
     expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
-    expect_failure(check_answered(&check, false, "no", now_ms),
+    expect_failure(check_probe_done(&check, false, "no", now_ms),
                    BROOD__CHILD_STATUS__FAILURE__HEALTH, "its health check failed: no");
 }
 END_TEST
@@ -192,31 +193,31 @@ END_TEST
 
 START_TEST(a_watchdog_wants_a_sign_of_life_in_time)
 {
-    look_after(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
     ck_assert_uint_eq(check_watchdog_usec(&spec), 3000000);
     expect_verdict(check_due(&check, 2999), CHECK_WAIT);
-    said("WATCHDOG=1", 2999);
+    notified("WATCHDOG=1", 2999);
     ck_assert_uint_eq(check_deadline_ms(&check), 5999);
-    expect_verdict(said("READY=1", 3000), CHECK_WAIT); /* is not a sign of life */
+    expect_verdict(notified("READY=1", 3000), CHECK_WAIT); /* is not a sign of life */
     expect_failure(check_due(&check, 5999), BROOD__CHILD_STATUS__FAILURE__HEALTH,
                    "watchdog: no WATCHDOG=1 came for 3000 ms");
     set_up();
-    look_after(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
-    expect_failure(said("WATCHDOG=trigger", 10), BROOD__CHILD_STATUS__FAILURE__HEALTH,
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
+    expect_failure(notified("WATCHDOG=trigger", 10), BROOD__CHILD_STATUS__FAILURE__HEALTH,
                    "it asked to be started again: WATCHDOG=trigger");
 }
 END_TEST
 
 START_TEST(an_agent_that_was_halted_itself_accuses_nobody)
 {
-    look_after(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
     expect_verdict(check_due(&check, 60000), CHECK_WAIT);
     ck_assert_uint_eq(check_deadline_ms(&check), 63000);
     expect_verdict(check_due(&check, 63000), CHECK_FAILED);
     set_up();
     await(BROOD__READY__TYPE__NOTIFY, 500, 0);
     expect_verdict(check_due(&check, 60000), CHECK_WAIT);
-    expect_verdict(said("READY=1", 60001), CHECK_PASSED); /* it was said in time */
+    expect_verdict(notified("READY=1", 60001), CHECK_PASSED); /* it was said in time */
 }
 END_TEST
 
@@ -227,68 +228,68 @@ START_TEST(a_new_agent_hears_first_what_was_said_before)
     readiness.timeout_ms = 500;
     check_enter(&check, CHECK_READINESS, &spec, 0, 0, 60000);
     ck_assert_uint_gt(check_deadline_ms(&check), 61000);
-    expect_verdict(said("READY=1", 60500), CHECK_PASSED);
+    expect_verdict(notified("READY=1", 60500), CHECK_PASSED);
 }
 END_TEST
 
 START_TEST(a_child_that_says_that_it_stops_is_left_alone_for_a_while)
 {
-    look_after(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
     uint64_t now_ms = check_deadline_ms(&check);
     expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
-    said("STOPPING=1", now_ms);
-    expect_verdict(check_answered(&check, false, "refused", now_ms + 1), CHECK_WAIT);
+    notified("STOPPING=1", now_ms);
+    expect_verdict(check_probe_done(&check, false, "refused", now_ms + 1), CHECK_WAIT);
     ck_assert_uint_eq(check_deadline_ms(&check), now_ms + 90000);
     now_ms += 90000;
     expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
-    expect_verdict(check_answered(&check, false, "refused", now_ms), CHECK_FAILED);
+    expect_verdict(check_probe_done(&check, false, "refused", now_ms), CHECK_FAILED);
     set_up();
-    look_after(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
-    said("STOPPING=1", 100), said("WATCHDOG=1", 200);
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
+    notified("STOPPING=1", 100), notified("WATCHDOG=1", 200);
     ck_assert_uint_eq(check_deadline_ms(&check), 90100);
 }
 END_TEST
 
 START_TEST(what_is_quiet_is_not_judged)
 {
-    look_after(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
     expect_verdict(check_due(&check, 1000), CHECK_PROBE);
     check_enter(&check, CHECK_QUIET, &spec, 0, 0, 1001);
-    expect_verdict(check_answered(&check, false, "refused", 1002), CHECK_WAIT);
-    expect_verdict(said("READY=1\nWATCHDOG=trigger", 1003), CHECK_WAIT);
+    expect_verdict(check_probe_done(&check, false, "refused", 1002), CHECK_WAIT);
+    expect_verdict(notified("READY=1\nWATCHDOG=trigger", 1003), CHECK_WAIT);
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
 }
 END_TEST
 
 START_TEST(new_details_of_a_check_hold_from_now_on)
 {
-    look_after(BROOD__HEALTH__TYPE__HTTP, 60000, 3, 0);
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 60000, 3, 0);
     ck_assert_uint_ge(check_deadline_ms(&check), 30000);
-    look_after(BROOD__HEALTH__TYPE__HTTP, 60000, 1, 10);
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 60000, 1, 10);
     ck_assert_uint_ge(check_deadline_ms(&check), 30000); /* the same goes on */
-    look_after(BROOD__HEALTH__TYPE__HTTP, 100, 1, 20);
+    watch_health(BROOD__HEALTH__TYPE__HTTP, 100, 1, 20);
     ck_assert_uint_le(check_deadline_ms(&check), 120);
-    look_after(BROOD__HEALTH__TYPE__NOTIFY, 100, 2, 30);
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 100, 2, 30);
     ck_assert_uint_eq(check_deadline_ms(&check), 230);
 }
 END_TEST
 
 START_TEST(a_status_is_told_at_once_and_then_now_and_then)
 {
-    unsigned told = 0;
+    unsigned reported = 0;
     for (uint64_t now_ms = 1000; now_ms < 101000; now_ms += 100) {
         g_autofree char *text = g_strdup_printf("STATUS=%" G_GUINT64_FORMAT, now_ms);
-        said(text, now_ms);
-        if (check_due(&check, now_ms).verdict == CHECK_TELL) told += 1;
-        if (now_ms == 1000) ck_assert_uint_eq(told, 1);
+        notified(text, now_ms);
+        if (check_due(&check, now_ms).verdict == CHECK_REPORT) reported += 1;
+        if (now_ms == 1000) ck_assert_uint_eq(reported, 1);
     }
-    ck_assert_uint_ge(told, 10);
-    ck_assert_uint_le(told, 16);
+    ck_assert_uint_ge(reported, 10);
+    ck_assert_uint_le(reported, 16);
     ck_assert_uint_lt(check_deadline_ms(&check), 200000); /* the last one is told in the end */
     uint64_t last_ms = check_deadline_ms(&check);
-    expect_verdict(check_due(&check, last_ms), CHECK_TELL);
-    ck_assert_str_eq(check.told, "100900");
-    said("STATUS=100900", last_ms);
+    expect_verdict(check_due(&check, last_ms), CHECK_REPORT);
+    ck_assert_str_eq(check.reported, "100900");
+    notified("STATUS=100900", last_ms);
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER); /* it is no news */
 }
 END_TEST
@@ -296,11 +297,11 @@ END_TEST
 START_TEST(what_is_known_of_its_status_is_not_told_again)
 {
     check_open(&check, "serving");
-    said("STATUS=serving", 10);
+    notified("STATUS=serving", 10);
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
-    said("STATUS=", 20);
-    expect_verdict(check_due(&check, 20), CHECK_TELL);
-    ck_assert_str_eq(check.told, "");
+    notified("STATUS=", 20);
+    expect_verdict(check_due(&check, 20), CHECK_REPORT);
+    ck_assert_str_eq(check.reported, "");
 }
 END_TEST
 

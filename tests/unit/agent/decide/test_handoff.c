@@ -20,24 +20,24 @@ static void running(const char *words)
     g_string_truncate(s->text, 0);
 }
 
-static bool answered(uint64_t index, Brood__HandoffResponse__Kind kind, const char *text)
+static bool responded(uint64_t index, Brood__HandoffResponse__Kind kind, const char *text)
 {
-    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
-    answer.index = index;
-    answer.kind = kind;
-    answer.state = (char *)text;
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    response.index = index;
+    response.kind = kind;
+    response.state = (char *)text;
     return step(s, &(struct supervisor_event){
-                       .kind = EVENT_HANDOFF_ANSWERED, .name = "web", .answer = &answer});
+                       .kind = EVENT_HANDOFF_RESPONSE, .name = "web", .response = &response});
 }
 
-static bool given(uint32_t incarnation, uint64_t state_index, const char *trouble)
+static bool given(uint32_t incarnation, uint64_t state_index, const char *error_text)
 {
-    return step(s, &(struct supervisor_event){.kind = EVENT_HANDOFF_GIVEN,
+    return step(s, &(struct supervisor_event){.kind = EVENT_HANDOFF_DELIVERED,
                                               .name = "web",
                                               .epoch = 1,
                                               .incarnation = incarnation,
                                               .handoff_state_index = state_index,
-                                              .trouble = trouble});
+                                              .error_text = error_text});
 }
 
 #define RESUME BROOD__HANDOFF_RESPONSE__KIND__RESUME
@@ -48,10 +48,10 @@ START_TEST(a_running_child_is_asked_once_and_its_answer_is_reported)
     running("web");
     want_up(s, "web handoff=9"), expect(s, "ask web");
     want_up(s, "web handoff=9 max=7"), expect_nothing(s);
-    ck_assert(answered(9, RESUME, "{}"));
+    ck_assert(responded(9, RESUME, "{}"));
     expect(s, "report web running handoff=9");
     ck_assert_str_eq(status_of(s, "web")->handoff->state, "{}");
-    ck_assert(!answered(9, NOTHING, NULL));
+    ck_assert(!responded(9, NOTHING, NULL));
     want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
 }
 END_TEST
@@ -69,7 +69,7 @@ START_TEST(an_answer_counts_though_the_process_has_ended)
     running("web");
     want_up(s, "web handoff=9"), expect(s, "ask web");
     exited(s, "web", 0), expect(s, "start web 1.2; report web starting");
-    ck_assert(answered(9, RESUME, "1"));
+    ck_assert(responded(9, RESUME, "1"));
     expect(s, "report web starting handoff=9");
 }
 END_TEST
@@ -79,10 +79,10 @@ START_TEST(an_answer_to_another_question_is_not_taken)
     running("web");
     want_up(s, "web handoff=9"), expect(s, "ask web");
     want_up(s, "web"), expect_nothing(s);
-    ck_assert(!answered(9, RESUME, "1"));
+    ck_assert(!responded(9, RESUME, "1"));
     want_up(s, "web handoff=11"), expect(s, "ask web");
-    ck_assert(!answered(9, RESUME, "1"));
-    ck_assert(answered(11, RESUME, "2"));
+    ck_assert(!responded(9, RESUME, "1"));
+    ck_assert(responded(11, RESUME, "2"));
     ck_assert_str_eq(status_of(s, "web")->handoff->state, "2");
     want_up(s, "web");
     ck_assert_ptr_null(status_of(s, "web")->handoff); /* it is known */
@@ -96,7 +96,7 @@ START_TEST(a_restarted_agent_asks_again_unless_it_has_the_answer)
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed");
     listed(s), expect(s, "report web running; ask web");
-    ck_assert(answered(9, RESUME, "1"));
+    ck_assert(responded(9, RESUME, "1"));
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed");
     listed(s), expect(s, "report web running handoff=9");
@@ -161,21 +161,21 @@ static bool conflict(void)
     return step(s, &(struct supervisor_event){.kind = EVENT_CONFLICT, .name = "web", .epoch = 1});
 }
 
-static bool conflict_answered(Brood__HandoffResponse__Kind kind, const char *text)
+static bool conflict_responded(Brood__HandoffResponse__Kind kind, const char *text)
 {
-    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
-    answer.kind = kind;
-    answer.state = (char *)text;
-    return step(s,
-                &(struct supervisor_event){
-                    .kind = EVENT_CONFLICT_ANSWERED, .name = "web", .epoch = 1, .answer = &answer});
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    response.kind = kind;
+    response.state = (char *)text;
+    return step(
+        s, &(struct supervisor_event){
+               .kind = EVENT_CONFLICT_RESPONSE, .name = "web", .epoch = 1, .response = &response});
 }
 
 START_TEST(the_older_of_two_goes_once_its_state_is_known)
 {
     running("web partition=overlap");
     ck_assert(conflict()), expect(s, "tell web");
-    ck_assert(conflict_answered(RESUME, "5")), expect(s, "report web running conflict");
+    ck_assert(conflict_responded(RESUME, "5")), expect(s, "report web running conflict");
     ck_assert(acknowledged(s, "web", 1)), expect(s, "forget web; kill web");
     killed(s, "web", 9), expect_nothing(s);
     ck_assert_uint_eq(supervisor_count(s->supervisor), 0);
@@ -210,7 +210,7 @@ START_TEST(a_restarted_agent_tells_the_older_one_again_unless_it_has_its_answer)
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed"), listed(s), expect(s, "report web running");
     conflict(), expect(s, "tell web");
-    conflict_answered(RESUME, "5"), expect(s, "report web running conflict");
+    conflict_responded(RESUME, "5"), expect(s, "report web running conflict");
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed"), listed(s), expect(s, "report web running conflict");
     killed(s, "web", 9), expect(s, "report web lost ended conflict");

@@ -3,7 +3,7 @@
 #include <glib.h>
 
 static const struct {
-    const char *answer, *words;
+    const char *response, *words;
 } pages[] = {
     {"HTTP/1.1 503 No\r\n\r\nthe replica is\r\n300 s behind\r\n", "the replica is  300 s behind"},
     {"HTTP/1.1 503 No\r\nTransfer-Encoding: Chunked\r\n\r\n6;x=y\r\nbehind\r\n0\r\n\r\n", "behind"},
@@ -17,22 +17,22 @@ static const struct {
 
 START_TEST(a_page_that_a_person_can_read_is_part_of_the_reason)
 {
-    struct http_answer answer = {.size = 0};
+    struct http_response response = {.size = 0};
     unsigned status = 0;
-    http_answer_add(&answer, "HTTP", 4);
-    ck_assert(!http_answer_has_status(&answer, &status));
-    http_answer_add(&answer, pages[_i].answer + 4, strlen(pages[_i].answer) - 4);
-    ck_assert(http_answer_has_status(&answer, &status));
+    http_response_add(&response, "HTTP", 4);
+    ck_assert(!http_response_has_status(&response, &status));
+    http_response_add(&response, pages[_i].response + 4, strlen(pages[_i].response) - 4);
+    ck_assert(http_response_has_status(&response, &status));
     ck_assert_uint_eq(status, 503);
-    g_autofree char *words = http_answer_words(&answer);
+    g_autofree char *words = http_response_summary(&response);
     ck_assert_pstr_eq(words, pages[_i].words);
-    g_autofree char *long_page = g_strnfill(2 * HTTP_ANSWER_BYTES, 'x');
-    http_answer_add(&answer, long_page, strlen(long_page));
-    ck_assert(http_answer_is_full(&answer));
+    g_autofree char *long_page = g_strnfill(2 * HTTP_RESPONSE_BYTES, 'x');
+    http_response_add(&response, long_page, strlen(long_page));
+    ck_assert(http_response_is_full(&response));
 }
 END_TEST
 
-Suite *suite_http_answer(void)
+Suite *suite_http_response(void)
 {
     Suite *suite = suite_create("http_answer");
     TCase *all = tcase_create("all");

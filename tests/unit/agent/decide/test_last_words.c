@@ -24,8 +24,8 @@ START_TEST(the_exception_is_told_and_not_its_trace)
         g_auto(GStrv) parts = g_strsplit(*ending, "\n", 4);
         ck_assert_str_eq(parts[2], "--");
         for (size_t piece = 7; piece < 70000; piece *= 100) { /* as it comes out of a pipe */
-            g_autofree char *told = words_of(parts[3], piece);
-            ck_assert_msg(g_strcmp0(told, parts[1]) == 0, "%s: %s", parts[0], told);
+            g_autofree char *expected = words_of(parts[3], piece);
+            ck_assert_msg(g_strcmp0(expected, parts[1]) == 0, "%s: %s", parts[0], expected);
         }
     }
 }
@@ -36,8 +36,8 @@ START_TEST(an_exception_that_was_survived_is_not_told)
     GString *text = g_string_new("panic: not this one\n\ngoroutine 1 [running]:\nmain.main()\n\n");
     for (int i = 0; i < 11; i++)
         g_string_append_printf(text, "served request %d\n", i);
-    g_autofree char *told = words_of(text->str, text->len);
-    ck_assert_str_eq(told, "served request 10");
+    g_autofree char *expected = words_of(text->str, text->len);
+    ck_assert_str_eq(expected, "served request 10");
     g_string_free(text, TRUE);
 }
 END_TEST

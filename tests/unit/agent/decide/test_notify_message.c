@@ -13,7 +13,7 @@ static struct notify_message parse(const char *text)
 static const struct {
     const char *bytes;
     struct notify_message message;
-} said[] = {
+} parsed[] = {
     {"", {.ready = false}},
     {"\n\n\n", {.ready = false}},
     {"READY=1", {.ready = true}},
@@ -36,8 +36,8 @@ static const struct {
 
 START_TEST(each_line_is_what_systemd_says_it_is)
 {
-    struct notify_message message = parse(said[_i].bytes);
-    const struct notify_message *wanted = &said[_i].message;
+    struct notify_message message = parse(parsed[_i].bytes);
+    const struct notify_message *wanted = &parsed[_i].message;
     ck_assert_int_eq(message.ready, wanted->ready);
     ck_assert_int_eq(message.stopping, wanted->stopping);
     ck_assert_int_eq(message.alive, wanted->alive);
@@ -81,7 +81,7 @@ Suite *suite_notify_message(void)
 {
     Suite *suite = suite_create("notify message");
     TCase *tests = tcase_create("notify message");
-    tcase_add_loop_test(tests, each_line_is_what_systemd_says_it_is, 0, (int)G_N_ELEMENTS(said));
+    tcase_add_loop_test(tests, each_line_is_what_systemd_says_it_is, 0, (int)G_N_ELEMENTS(parsed));
     tcase_add_test(tests, a_long_status_is_cut_between_two_letters);
     tcase_add_test(tests, bytes_that_mean_nothing_do_no_harm);
     suite_add_tcase(suite, tests);

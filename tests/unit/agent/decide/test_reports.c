@@ -43,7 +43,7 @@ static void expect_batch(const char *expected)
 {
     g_autoptr(GString) text = g_string_new(NULL);
     size_t count = 0;
-    Brood__ChildStatus *const *batch = reports_take(reports, &count);
+    Brood__ChildStatus *const *batch = reports_begin_batch(reports, &count);
     for (size_t i = 0; i < count; i++)
         g_string_append_printf(text, "%s%s:%d", i > 0 ? " " : "", batch[i]->name,
                                (int)batch[i]->state);
@@ -99,11 +99,11 @@ START_TEST(a_batch_has_its_limit)
         put(name, 2, false);
     }
     size_t count = 0;
-    reports_take(reports, &count);
+    reports_begin_batch(reports, &count);
     ck_assert_uint_eq(count, LIMIT_REPORT_CHILDREN);
     arrived("");
     ck_assert(reports_ready(reports));
-    reports_take(reports, &count);
+    reports_begin_batch(reports, &count);
     ck_assert_uint_eq(count, 10);
 }
 END_TEST
@@ -113,17 +113,17 @@ START_TEST(states_that_are_handed_over_share_a_batch_only_while_it_is_small)
     g_autofree char *text = g_strnfill(LIMIT_HANDOFF_BYTES, '"');
     for (int i = 0; i < 10; i++) {
         Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
-        Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
+        Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
         g_autofree char *name = g_strdup_printf("c%d", i);
         status.name = name;
-        status.handoff = &answer;
-        answer.state = text;
+        status.handoff = &response;
+        response.state = text;
         reports_put(reports, &status);
     }
     size_t count = 0, all = 0;
     while (reports_ready(reports)) {
         Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
-        report.children = (Brood__ChildStatus **)(uintptr_t)reports_take(reports, &count);
+        report.children = (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(reports, &count);
         report.n_children = count;
         size_t size = 0;
         g_autofree char *body = json_encode_text(&report.base, &size);

@@ -86,7 +86,7 @@ END_TEST
 START_TEST(a_stop_that_had_to_kill_says_so)
 {
     const struct child_exit late = {
-        .code = -1, .signal = SIGKILL, .asked = SIGTERM, .late = true, .limit_ms = 700};
+        .code = -1, .signal = SIGKILL, .sent_signal = SIGTERM, .late = true, .limit_ms = 700};
     running("web shutdown=700", "web");
     want_down(s, "web shutdown=700");
     emptied(s, "web", &late);

@@ -117,18 +117,18 @@ END_TEST
 START_TEST(what_it_says_is_shown_as_long_as_it_lives)
 {
     running("web health=notify", "web");
-    says(s, "web", "busy"), expect(s, "report web running");
+    sends_status(s, "web", "busy"), expect(s, "report web running");
     ck_assert_str_eq(status_of(s, "web")->status_text, "busy");
-    says(s, "web", ""), expect(s, "report web running");
+    sends_status(s, "web", ""), expect(s, "report web running");
     ck_assert_ptr_null(status_of(s, "web")->status_text);
-    says(s, "web", "busy"), main_ended(s, "web", 1), exited(s, "web", 1);
+    sends_status(s, "web", "busy"), main_ended(s, "web", 1), exited(s, "web", 1);
     ck_assert_ptr_null(status_of(s, "web")->status_text);
 }
 END_TEST
 
 START_TEST(a_child_that_was_ready_stays_so_when_the_agent_is_another)
 {
-    running("web ready=notify", "web"), says(s, "web", "busy");
+    running("web ready=notify", "web"), sends_status(s, "web", "busy");
     at(s, 50), agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed"), listed(s), expect(s, "report web running");
     ck_assert(status_of(s, "web")->ready);
@@ -179,7 +179,7 @@ START_TEST(a_child_that_was_being_stopped_for_a_failed_check_and_is_gone_has_fai
 }
 END_TEST
 
-static unsigned count_looks(void)
+static unsigned count_check_effects(void)
 {
     unsigned count = 0;
     for (guint i = 0; i < s->effects.items->len; i++)
@@ -191,15 +191,15 @@ START_TEST(a_check_that_comes_or_goes_with_the_spec_is_looked_at)
 {
     running("web", "web");
     want_up(s, "web restart=transient");
-    ck_assert_uint_eq(count_looks(), 0);
+    ck_assert_uint_eq(count_check_effects(), 0);
     want_up(s, "web health=notify");
-    ck_assert_uint_eq(count_looks(), 1);
+    ck_assert_uint_eq(count_check_effects(), 1);
     ck_assert_int_eq(watch_of("web"), WATCH_HEALTH);
     want_up(s, "web");
-    ck_assert_uint_eq(count_looks(), 1);
+    ck_assert_uint_eq(count_check_effects(), 1);
     ck_assert_int_eq(watch_of("web"), WATCH_NOTHING);
     want_up(s, "web restart=temporary");
-    ck_assert_uint_eq(count_looks(), 0);
+    ck_assert_uint_eq(count_check_effects(), 0);
 }
 END_TEST
 

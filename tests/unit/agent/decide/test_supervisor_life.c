@@ -22,9 +22,9 @@ START_TEST(every_possible_pair_keeps_the_rules)
             if (child_state_is_final(state))
                 ck_assert_msg(child_state_is_final(rule->next) && !starts, "%s", pair);
             /* A life cannot end by a wish alone: only the news that nothing lives does that. */
-            bool end_news = event >= LIFE_END_RETRY && event <= LIFE_END_GONE;
+            bool end_events = event >= LIFE_END_RETRY && event <= LIFE_END_GONE;
             if (child_state_is_alive(state) && !child_state_is_alive(rule->next))
-                ck_assert_msg(end_news, "%s", pair);
+                ck_assert_msg(end_events, "%s", pair);
             /* What is over for good is told and kept, or forgotten. */
             if (child_state_is_final(rule->next) && rule->next != CHILD_GONE)
                 ck_assert_msg((rule->actions & ACTION_REPORT) != 0, "%s", pair);

@@ -11,7 +11,7 @@
 #define STEPS 4000
 #define WALKS 60
 
-enum process_state { PROCESS_NONE, PROCESS_ASKED, PROCESS_RUNS, PROCESS_ENDING };
+enum process_state { PROCESS_NONE, PROCESS_REQUESTED, PROCESS_RUNS, PROCESS_ENDING };
 
 /* What the warden has of one name, and what the walk has seen. */
 struct place {
@@ -51,7 +51,7 @@ static void check_start(struct place *place, const struct supervisor_effect *eff
     ck_assert_msg(place->state == PROCESS_NONE, "%s is started while it lives", effect->name);
     ck_assert_msg(fence > place->newest_fence, "%s: a fence token comes twice", effect->name);
     place->newest_fence = fence;
-    place->state = PROCESS_ASKED;
+    place->state = PROCESS_REQUESTED;
     place->epoch = effect->epoch;
     place->incarnation = effect->incarnation;
     place->stopping = false;
@@ -70,12 +70,12 @@ static void check_effects(struct walk *walk)
             ck_assert_uint_eq(place->epoch, effect->epoch);
             place->stopping = true;
             break;
-        case EFFECT_ASK_RUNNER:
+        case EFFECT_RUNNER_REQUEST:
         case EFFECT_EXTEND: ck_assert(place->state != PROCESS_NONE); break;
         case EFFECT_SIGNAL: ck_assert_int_ge(place->state, PROCESS_RUNS); break;
-        case EFFECT_HANDOFF_ASK:
-        case EFFECT_CONFLICT_ASK:
-        case EFFECT_HANDOFF_GIVE:
+        case EFFECT_HANDOFF_REQUEST:
+        case EFFECT_CONFLICT_REQUEST:
+        case EFFECT_HANDOFF_DELIVER:
             ck_assert_int_ge(place->state, PROCESS_RUNS);
             ck_assert_uint_eq(place->epoch, effect->epoch);
             break;
@@ -91,7 +91,7 @@ static void check_effects(struct walk *walk)
     }
 }
 
-static void take(struct walk *walk, const struct supervisor_event *event)
+static void apply_event(struct walk *walk, const struct supervisor_event *event)
 {
     step(walk->s, event);
     check_effects(walk);
@@ -117,7 +117,7 @@ static void wish(struct walk *walk, struct place *place)
         pick(walk, 3));
     Brood__Assignment *assignment = assignment_of(words, ++walk->revision);
     if (pick(walk, 3) == 0) assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
-    take(walk, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
+    apply_event(walk, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
     brood__assignment__free_unpacked(assignment, NULL);
 }
 
@@ -141,7 +141,7 @@ static void live_on(struct walk *walk, struct place *place)
                                      .signal = pick(walk, 3) == 0 ? SIGKILL : 0};
     switch (place->state) {
     case PROCESS_NONE: return;
-    case PROCESS_ASKED:
+    case PROCESS_REQUESTED:
         if (pick(walk, 4) == 0) {
             event.kind = EVENT_NOT_STARTED;
             event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED,
@@ -162,7 +162,7 @@ static void live_on(struct walk *walk, struct place *place)
         place->state = PROCESS_NONE;
         break;
     }
-    take(walk, &event);
+    apply_event(walk, &event);
 }
 
 /* What checks find out, at times that they would not choose. */
@@ -173,7 +173,7 @@ static void check(struct walk *walk, struct place *place)
     struct supervisor_event event = about(place, kinds[pick(walk, 3)]);
     event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__HEALTH, true, "ill");
     event.text = pick(walk, 2) == 0 ? "" : "busy";
-    take(walk, &event);
+    apply_event(walk, &event);
     struct supervisor_watched watched = supervisor_watched(walk->s->supervisor, place->name);
     if (watched.watch == WATCH_NOTHING) return;
     ck_assert_uint_eq(watched.epoch, place->epoch);
@@ -184,20 +184,20 @@ static void check(struct walk *walk, struct place *place)
 static void hand_over(struct walk *walk, struct place *place)
 {
     const Brood__Assignment *known = supervisor_assignment(walk->s->supervisor, place->name);
-    struct supervisor_event event = about(place, EVENT_HANDOFF_GIVEN);
-    Brood__HandoffResponse answer = BROOD__HANDOFF_RESPONSE__INIT;
-    event.trouble = pick(walk, 3) == 0 ? "it does not read" : NULL;
+    struct supervisor_event event = about(place, EVENT_HANDOFF_DELIVERED);
+    Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+    event.error_text = pick(walk, 3) == 0 ? "it does not read" : NULL;
     event.handoff_state_index = pick(walk, 3);
     uint32_t choice = pick(walk, 4);
     if (choice == 3) event.kind = EVENT_CONFLICT;
     if (choice < 2) {
-        event.kind = choice == 0 ? EVENT_HANDOFF_ANSWERED : EVENT_CONFLICT_ANSWERED;
-        event.answer = &answer;
-        answer.index = known != NULL ? known->handoff : walk->revision;
-        answer.kind = (Brood__HandoffResponse__Kind)pick(walk, 4);
-        answer.state = (char *)"1";
+        event.kind = choice == 0 ? EVENT_HANDOFF_RESPONSE : EVENT_CONFLICT_RESPONSE;
+        event.response = &response;
+        response.index = known != NULL ? known->handoff : walk->revision;
+        response.kind = (Brood__HandoffResponse__Kind)pick(walk, 4);
+        response.state = (char *)"1";
     }
-    take(walk, &event);
+    apply_event(walk, &event);
 }
 
 /* News that make no sense, or come too late. */
@@ -207,7 +207,7 @@ static void bother(struct walk *walk, struct place *place)
                                                        EVENT_EXITED, EVENT_EMPTY, EVENT_ALIVE};
     struct supervisor_event event = about(place, kinds[pick(walk, 5)]);
     event.incarnation += 1 + pick(walk, 2);
-    take(walk, &event);
+    apply_event(walk, &event);
 }
 
 static void restart_agent(struct walk *walk)
@@ -219,12 +219,12 @@ static void restart_agent(struct walk *walk)
         if (status == NULL || status->ended) place->ended_epoch = place->newest_epoch;
         if (place->state == PROCESS_NONE) continue;
         struct supervisor_event event = about(place, EVENT_ALIVE);
-        event.executed = place->state != PROCESS_ASKED;
+        event.executed = place->state != PROCESS_REQUESTED;
         event.ended = place->state == PROCESS_ENDING;
         event.stopping = place->stopping;
-        take(walk, &event);
+        apply_event(walk, &event);
     }
-    take(walk, &(struct supervisor_event){.kind = EVENT_LISTED});
+    apply_event(walk, &(struct supervisor_event){.kind = EVENT_LISTED});
 }
 
 static void walk_step(struct walk *walk)
@@ -259,13 +259,13 @@ static void walk_step(struct walk *walk)
     case 13: check(walk, place); return;
     default: live_on(walk, place); return;
     }
-    take(walk, &event);
+    apply_event(walk, &event);
 }
 
 /* Everything is stopped at last, and nothing is left. */
 static void finish(struct walk *walk)
 {
-    take(walk, &(struct supervisor_event){.kind = EVENT_LEAVE, .limit_ms = 1000});
+    apply_event(walk, &(struct supervisor_event){.kind = EVENT_LEAVE, .limit_ms = 1000});
     for (int i = 0; i < NAMES; i++) {
         struct place *place = &walk->places[i];
         place->stopping = true;
