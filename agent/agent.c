@@ -122,7 +122,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
     return registration;
 }
 
-/* ---------------------------------------------------------------- what the servers say */
+/* ---------------------------------------------------------------- the session's callbacks */
 
 /* Called when the lease's settings change and when the warden dies, not at each renewal. */
 static void keep_lease(struct agent *agent)

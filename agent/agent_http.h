@@ -38,7 +38,8 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
 const char *agent_http_address(const struct agent_http *http);
 /* The digest of that key, for the registration; NULL without TLS. */
 const char *agent_http_key(const struct agent_http *http);
-/* Ends all requests and frees it. The loop must run once more to close its handles. Takes NULL. */
+/* Ends all requests and frees it. The loop must run once more to close its handles. Accepts NULL.
+ */
 void agent_http_close(struct agent_http *http);
 
 #endif

@@ -51,7 +51,7 @@ static bool agent_save_record(struct agent *agent, const char *name, GError **er
     return bytes == NULL || store_save(agent->store, name, bytes, size, error);
 }
 
-/* The start failed before it reached the warden. finish_turn tells the supervisor. */
+/* The start failed before it reached the warden. finish_turn notifies the supervisor. */
 static void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
                              const struct start_failure *failure)
 {
@@ -215,7 +215,7 @@ static size_t save_batch(struct agent *agent, GPtrArray *records)
     return saved;
 }
 
-/* Starts the first of the queue. Where a step fails, start_as repeats it and tells why. */
+/* Starts the first of the queue. Where a step fails, start_as repeats it and reports why. */
 static void start_batch(struct agent *agent)
 {
     g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
@@ -408,7 +408,7 @@ static void carry_out_save(struct agent *agent, const char *name, enum superviso
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
     artifact_needs_update(agent->artifacts, name);
-    /* The warden would tell the next agent of an exec, so that can wait for the next batch. */
+    /* The warden would notify the next agent of an exec, so that can wait for the next batch. */
     if (cause == EVENT_STARTED && has_batch(agent)) {
         g_hash_table_add(agent->unsaved, g_strdup(name));
         deadline_set(&agent->save_again,
@@ -568,7 +568,7 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
 
 static void finish_turn(struct agent *agent)
 {
-    /* Only as fast as the warden takes them, so that no stop or restart waits behind a burst. */
+    /* Only as fast as the warden reads them, so that no stop or restart waits behind a burst. */
     bool filling = agent->in_burst && agent->queued_starts.length < BATCH_STARTS;
     if (has_batch(agent) && !filling && clock_boot_ms() >= agent->next_batch_ms &&
         !warden_link_is_behind(agent->link))
@@ -632,7 +632,7 @@ bool agent_recall(struct agent *agent, GError **error)
     return true;
 }
 
-/* ---------------------------------------------------------------- answers of the servers */
+/* ---------------------------------------------------------------- the servers' responses */
 
 static void feed_all(struct agent *agent, const struct assignment_events *batch)
 {

@@ -1,5 +1,5 @@
-/* stop_signal.h — SIGTERM and SIGINT, and whether the warden sent them, which libuv does not tell.
- * One in a process. */
+/* stop_signal.h — SIGTERM and SIGINT, and whether the warden sent them, which libuv does not
+ * report. One in a process. */
 #ifndef BROOD_AGENT_STOP_SIGNAL_H
 #define BROOD_AGENT_STOP_SIGNAL_H
 

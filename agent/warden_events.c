@@ -15,7 +15,7 @@
 #define CGROUP_DEPTH 16
 #define TAKEN_PORT_MS 10000
 
-/* ---------------------------------------------------------------- what the warden says */
+/* ---------------------------------------------------------------- the warden's messages */
 
 static void on_hello(const struct warden_hello *message, void *data)
 {

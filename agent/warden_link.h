@@ -63,8 +63,9 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
                         int64_t kill_after_ms, GError **error);
 bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms,
                        GError **error);
-/* The end of this child has been dealt with (reported and accepted): the next agent need not hear
- * of it. Without this the warden tells each new agent of it until the name is started again. */
+/* The end of this child has been dealt with (reported and accepted): the next agent need not
+ * receive it. Without this the warden sends it to each new agent until the name is started again.
+ */
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
                         GError **error);
 bool warden_link_shutdown(struct warden_link *link, GError **error);

@@ -23,8 +23,8 @@ struct exec_context {
 void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order);
 /* Writes a line into the child's log. */
 void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
-/* Sets a failure that another try on this node does not mend: the text, and what errno says.
- * Returns false. */
+/* Sets a failure that another try on this node does not fix: the text, and the description of
+ * errno. Returns false. */
 bool exec_context_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
 char *exec_context_read_file(const char *path, size_t size_max);

@@ -206,7 +206,7 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
     if (hook != NULL) {
         spec.command = hook->command;
         spec.n_command = hook->n_command;
-        /* A hook often runs the daemon's own program, which must not say READY=1 for it. */
+        /* A hook often runs the daemon's own program, which must not send READY=1 for it. */
         g_hash_table_remove(context->variables, "NOTIFY_SOCKET");
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_FD");
     }

@@ -60,7 +60,7 @@ static _Noreturn void run(struct runner *runner, const Brood__Hook *hook, pid_t 
     struct start_failure failure =
         exec_context_execute(&runner->context, hook, parent, runner->main.pid);
     ssize_t ignored = write(outcome, &failure, sizeof failure);
-    (void)ignored; /* the exit code tells too */
+    (void)ignored; /* the exit code shows the failure too */
     _exit(RUNNER_EXIT_NOT_EXECUTED);
 }
 

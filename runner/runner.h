@@ -1,5 +1,5 @@
 /* runner.h — a runner's processes, the warden's requests, and the report to the agent. runner_wait
- * keeps them up to date, so that runner_main.c can tell a child's life from top to bottom. One
+ * keeps them up to date, so that runner_main.c can be written as sequential code. One
  * thread; all lasts as long as the process. */
 #ifndef BROOD_RUNNER_RUNNER_H
 #define BROOD_RUNNER_RUNNER_H
@@ -25,7 +25,7 @@ struct runner {
     bool has_children;
     struct last_words words; /* of the newest hook */
 
-    /* What the warden has asked for: see enum runner_request. */
+    /* The warden's requests: see enum runner_request. */
     bool ready, last_call, kill;
     int stop_signal; /* 0: no stop */
     uint32_t reload;

@@ -208,7 +208,7 @@ static bool await_daemon(struct runner *runner)
 static bool execute(struct runner *runner)
 {
     const struct start_failure *failure = &runner->main.failure;
-    /* The agent must hear of this before the program's READY=1. */
+    /* The agent must receive this before the program's READY=1. */
     MESSAGE_SET(&runner->report, executed_ms, clock_boot_ms());
     enter(runner, BROOD__RUNNER_REPORT__STAGE__EXECUTING);
     if (!is_wanted(runner)) return false;

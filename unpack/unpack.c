@@ -2,8 +2,8 @@
  *
  *     brood-unpack FOLDER RESERVE_BYTES < ARCHIVE
  *
- * A program of its own, because libarchive is large and its input may be hostile. It says on stderr
- * why it fails, and exits with ENOSPC if that is for lack of room. The agent does not trust the
+ * A program of its own, because libarchive is large and its input may be hostile. It prints errors
+ * to stderr, and exits with ENOSPC if that is for lack of room. The agent does not trust the
  * result: see agent/artifacts/tree.h. */
 #include "base/disk_room.h"
 #include "model/limits.h"

@@ -1,4 +1,4 @@
-/* dispatch.h — does what an agent's message asks for. */
+/* dispatch.h — carries out the agent's requests. */
 #ifndef BROOD_WARDEN_DISPATCH_H
 #define BROOD_WARDEN_DISPATCH_H
 

@@ -19,7 +19,8 @@ void fence_watch(const struct process *process);
 
 /* Stops or kills a live process that ends with the lease, if it is time. */
 void fence_enforce(struct process *process, uint64_t now_ms);
-/* After fence_enforce on all: tells the agent that the lease has ended, and what survived that. */
+/* After fence_enforce on all: notifies the agent that the lease has ended, and of what survived
+ * that. */
 void fence_on_tick(uint64_t now_ms);
 /* Is the lease so close to its end that this process must be stopping? */
 bool fence_is_due(const struct process *process);

@@ -67,7 +67,7 @@ static void keep_only(int descriptors[static KEPT])
     syscall(SYS_close_range, STDERR_FILENO + 1 + KEPT, ~0U, 0);
 }
 
-/* A warden that has let a lease end: does it run at all? */
+/* Tests whether a warden that has let a lease end is running at all. */
 struct liveness {
     uint64_t since_ms; /* 0: there is none */
     unsigned pings;
@@ -205,7 +205,7 @@ void guardian_set_deadline(uint64_t deadline_ms)
 {
     if (shared == NULL) return;
     uint64_t former_ms = atomic_exchange(&shared->deadline_ms, deadline_ms);
-    if (former_ms != NEVER_MS && former_ms > clock_boot_ms()) return; /* it will look by then */
+    if (former_ms != NEVER_MS && former_ms > clock_boot_ms()) return; /* it wakes up by then */
     ssize_t ignored = write(poke, &(uint64_t){1}, sizeof(uint64_t));
     (void)ignored;
 }

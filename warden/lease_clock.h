@@ -24,12 +24,12 @@ enum lease_clock_change {
     LEASE_CLOCK_SHORTENED,
     LEASE_CLOCK_REFUSED
 };
-/* Takes a granted renewal. An end that is earlier than the one that holds leaves everything as it
+/* Applies a granted renewal. An end that is earlier than the one that holds leaves everything as it
  * is (SAME); one that lies further ahead than a whole lease is SHORTENED to that, because no
  * renewal can have been sent in the future. REFUSED: `lease_ms` is 0 or above the maximum. */
 enum lease_clock_change lease_clock_extend(struct lease_clock *lease, uint64_t now_ms,
                                            uint64_t end_ms, uint64_t lease_ms);
-/* When a child with that `shutdown_ms` (-1: for ever) is asked to end. */
+/* When a child with that `shutdown_ms` (-1: forever) is asked to end. */
 uint64_t lease_clock_stop_ms(const struct lease_clock *lease, int64_t shutdown_ms);
 /* When what is left is killed. */
 uint64_t lease_clock_kill_ms(const struct lease_clock *lease);

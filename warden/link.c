@@ -12,7 +12,7 @@
 
 #define RETRY_MS 10 /* after ETOOMANYREFS: no event tells when that is over */
 
-/* What a new agent hears, in this order. */
+/* What a new agent receives, in this order. */
 enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };
 
 static struct {
@@ -279,7 +279,7 @@ bool link_is_blocked(void)
 
 void link_notify(struct process *process, enum process_message message)
 {
-    if (agent.socket < 0) return; /* link_open works out what the next agent must hear */
+    if (agent.socket < 0) return; /* link_open works out what the next agent must receive */
     process->unsent |= (uint8_t)message;
     if (!agent.blocked && agent.phase == PHASE_EVENTS) send_unsent(process);
 }

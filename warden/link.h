@@ -14,7 +14,7 @@ bool link_is_open(void);
 
 /* Flags a message as unsent, and sends it if possible. */
 void link_notify(struct process *process, enum process_message message);
-/* Answers a WARDEN_START that was refused before it had a place in the table. */
+/* Responds to a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
 void link_notify_fenced(void);
 

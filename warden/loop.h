@@ -18,7 +18,7 @@ enum loop_source {
 
 #define LOOP_EVENTS_MAX 64
 
-/* False: `errno` says why. */
+/* False with errno. */
 bool loop_open(void);
 /* `slot` comes back with the event. */
 bool loop_add(int descriptor, uint32_t events, enum loop_source source, uint32_t slot);
@@ -35,10 +35,10 @@ static inline uint32_t loop_slot_of(const struct epoll_event *event)
     return (uint32_t)event->data.u64;
 }
 
-/* Makes SOURCE_TIMER come at `time_ms` (CLOCK_BOOTTIME) or before: the earliest one asked for since
- * loop_timer_fired holds. */
+/* Makes SOURCE_TIMER come at `time_ms` (CLOCK_BOOTTIME) or before: the earliest request since
+ * loop_timer_fired applies. */
 void loop_wake_at(uint64_t time_ms);
-/* The timer has come: forgets when it was asked for. */
+/* The timer has come: forgets the requested time. */
 void loop_timer_fired(void);
 
 #endif

@@ -21,7 +21,7 @@
 
 static int nowhere = -1;
 static uint64_t read_ms; /* when the agent was last seen to read */
-static uint64_t ping_ms; /* when it is asked next */
+static uint64_t ping_ms; /* when it is pinged next */
 static bool silent;      /* nobody reads … */
 static bool loses;       /* … and that costs output */
 static pid_t drainer;    /* 0: none lives */
@@ -29,7 +29,7 @@ static bool has_emptied; /* until then the pages of `lost` are left untouched */
 
 /* What warden and emptier share. */
 struct shared {
-    _Atomic uint64_t silences; /* counts ended silences; an emptier exits when it changes */
+    _Atomic uint64_t silences; /* counts ended silences; a drainer exits when it changes */
     _Atomic uint64_t lost[LIMIT_NODE_CHILDREN + 1]; /* bytes, by slot */
 };
 static struct shared *shared;

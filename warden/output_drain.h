@@ -1,7 +1,7 @@
 /* output_drain.h — discards children's output while no agent reads it, so that a full pipe does not
- * block them. The agent is told how much was lost.
+ * block them. The agent is notified of how much was lost.
  *
- * Reading a pipe, or asking for its size, takes a lock that a writer may hold for ever (when it
+ * Reading a pipe, or asking for its size, takes a lock that a writer may hold forever (when it
  * writes from a file on a dead server). So the warden only polls, and a forked process empties the
  * pipes. If that gets stuck, the fence is not delayed. */
 #ifndef BROOD_WARDEN_OUTPUT_DRAIN_H
@@ -9,7 +9,7 @@
 
 #include "warden/process_table.h"
 
-/* False: `errno` says why. */
+/* False with errno. */
 bool output_open(void);
 /* To be called whenever the timer comes. */
 void output_on_tick(uint64_t now_ms);

@@ -12,7 +12,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#define SESSION_POLL_MS 10 /* how often a session without a cgroup is asked whether it is empty */
+#define SESSION_POLL_MS 10 /* how often a session without a cgroup is polled until it is empty */
 #define OUTPUT_POLL_MS 1000
 #define UNKILLABLE_MS 5000 /* a process that survives SIGKILL this long is reported */
 
@@ -104,7 +104,7 @@ static bool has_emptied(struct process *process)
     if (cgroup_is_weak()) return session_is_empty(process);
     if (process->events >= 0 && cgroup_is_populated(process->events)) return false;
     if (cgroup_remove(process)) return true;
-    if (process->events < 0) return false; /* asked again by the tick */
+    if (process->events < 0) return false; /* the tick polls again */
     if (!cgroup_remove_tree(process))
         log_about(LOG_LEVEL_WARNING, &process->identity, "its empty cgroup cannot be removed: %s",
                   log_why(errno));

@@ -56,13 +56,13 @@ enum warden_message_kind {
     /* warden → agent */
     WARDEN_UNKILLABLE, /* struct warden_unkillable: it was killed, or its lease has ended, and it
                         * lives on: stuck in the kernel. EMPTY may follow still */
-    WARDEN_NOTIFY, /* struct warden_notify + the socket of its notices (SCM_RIGHTS): after STARTED,
-                    * and after READY for those that were there before this agent */
+    WARDEN_NOTIFY,     /* struct warden_notify + the socket of its notifications (SCM_RIGHTS): after
+                        * STARTED,     and after READY for those that were there before this agent */
     /* agent → warden */
     WARDEN_SERVING, /* struct warden_header: the agent has all that it needs. A service manager
-                     * hears of it from the warden, its main process */
+                     * is notified by the warden, its main process */
     /* warden → agent */
-    WARDEN_PING, /* struct warden_header: no answer; the warden watches whether it is read */
+    WARDEN_PING, /* struct warden_header: no response; the warden watches whether it is read */
     WARDEN_LOST, /* struct warden_lost: nobody read the output of this child, and it was full */
     /* agent → warden */
     WARDEN_HANGING, /* struct warden_header: the agent's main loop hangs: kill and restart it */
@@ -87,7 +87,7 @@ enum runner_request {
 enum warden_resource { WARDEN_MEMORY, WARDEN_CPU, WARDEN_PIDS, WARDEN_RESOURCES };
 /* The mechanism that enforces a limit. */
 enum warden_force {
-    WARDEN_UNLIMITED, /* none was asked for */
+    WARDEN_UNLIMITED, /* none was requested */
     WARDEN_CGROUP2,   /* by a controller of its cgroup */
     WARDEN_CGROUP1,   /* by a cgroup in that controller's own hierarchy */
     WARDEN_RLIMIT,    /* RLIMIT_AS for each process; RLIMIT_NPROC for the user */
@@ -118,7 +118,7 @@ struct warden_identity {
 };
 
 /* Followed by `argument_count` + `variable_count` zero-terminated strings, then the working
- * directory ("" for "/"). Answered by STARTED or NOT_STARTED, unless this identity is already
+ * directory ("" for "/"). The response is STARTED or NOT_STARTED, unless this identity is already
  * live. */
 struct warden_start {
     struct warden_header header;
@@ -129,7 +129,7 @@ struct warden_start {
     uint32_t groups[WARDEN_GROUPS_MAX];
     uint32_t umask;
     uint32_t ends_with_lease; /* 1: dies when the lease ends */
-    int64_t shutdown_ms;      /* -1: for ever (a fence still kills) */
+    int64_t shutdown_ms;      /* -1: forever (a fence still kills) */
     int32_t stop_signal;
     uint32_t has_nofile; /* 0: at most 1024, the usual limit */
     uint64_t nofile;
@@ -231,7 +231,7 @@ enum warden_step {
     WARDEN_STEP_EXEC,
     WARDEN_STEP_TABLE,  /* ENOSPC: full; EEXIST: another one of that name lives; ESHUTDOWN: leaving
                          */
-    WARDEN_STEP_NOTIFY, /* the socket of its notices */
+    WARDEN_STEP_NOTIFY, /* the socket of its notifications */
     WARDEN_STEP_LEASE,  /* the lease is over, or about to end */
 };
 /* Nothing of it lives; no WARDEN_EMPTY follows. */
@@ -248,7 +248,7 @@ struct warden_exited {
     int32_t code;     /* of exit(), or -1 */
     int32_t signal;   /* that ended it, or 0 */
     uint32_t fenced;  /* 1: stopped or killed because the lease ended */
-    uint32_t stopped; /* 1: a WARDEN_STOP had been asked for */
+    uint32_t stopped; /* 1: a WARDEN_STOP had been received */
     uint64_t ended_ms;
     uint32_t oom;  /* enum warden_oom, of any process of it */
     uint32_t late; /* 1: it did not end within `limit_ms` after it was asked to, and was killed */

@@ -21,7 +21,7 @@ bool request_name_is_good(const char name[static WARDEN_NAME_SIZE])
     return true;
 }
 
-/* Takes `count` strings from `*at`; false when they do not end before `end`. */
+/* Parses `count` strings from `*at`; false when they do not end before `end`. */
 static bool parse_strings(char **at, char *end, uint32_t count, char **strings)
 {
     for (uint32_t i = 0; i < count; i++) {

@@ -265,7 +265,7 @@ void start_on_outcome(struct process *process, bool dead)
             start_close_given(process);
             process->failed_step = (uint8_t)outcome.step;
             process->end->failed_error = outcome.error;
-            return; /* told when it is reaped */
+            return; /* reported when it is reaped */
         }
         start_close_given(process);
     }

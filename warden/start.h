@@ -5,7 +5,7 @@
 #include "warden/process_table.h"
 #include "warden/request_check.h"
 
-/* Opens what all starts share. False: `errno` says why. */
+/* Opens what all starts share. False with errno. */
 bool start_open(void);
 /* Carries out a WARDEN_START. */
 void start_child(const struct warden_start *start, const struct request_strings *strings);

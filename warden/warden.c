@@ -80,7 +80,7 @@ static struct {
     bool starved;
 } watchdog = {.device = -1};
 
-/* Opens the device, which begins to count. False: `errno` says why. */
+/* Opens the device, which begins to count. False with errno. */
 static bool watchdog_open(const char *device)
 {
     watchdog.device = open(device, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
@@ -123,7 +123,7 @@ static void watchdog_close(void)
 
 /* ---- leaving ---- */
 
-/* Only an agent can tell the servers, which otherwise wait for the lease to end. */
+/* Only an agent can notify the servers, which otherwise wait for the lease to end. */
 static void leave_without_agent(void)
 {
     if (warden.may_retry) worker_start();
@@ -177,7 +177,7 @@ static void on_leave_limit(uint64_t now_ms)
     loop_wake_at(warden.leave_ms);
 }
 
-/* ---- what the agent asks for ---- */
+/* ---- the agent's requests ---- */
 
 static void on_message(void *message, size_t size)
 {

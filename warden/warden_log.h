@@ -27,7 +27,7 @@ void log_line(enum log_level level, const char *format, ...) __attribute__((form
  * takes all children with it, so this is only for mistakes that would break a guarantee. */
 #define warden_assert(condition)                                                                   \
     ((condition) ? (void)0 : (log_error("%s: assertion failed: %s", __func__, #condition), abort()))
-/* What an errno means, from a constant table: strerror asks for memory since glibc 2.41. */
+/* What an errno means, from a constant table: strerror allocates memory since glibc 2.41. */
 static inline const char *log_why(int error)
 {
     const char *text = strerrordesc_np(error);

@@ -77,7 +77,7 @@ void worker_open(char *const *arguments)
     worker.restart_ms = NEVER_MS;
 }
 
-/* A session of its own, so that ctrl-C reaches the warden alone, which then tells the agent. It
+/* A session of its own, so that ctrl-C reaches the warden alone, which then signals the agent. It
  * must outlive the warden (it empties the leftover cgroups), so there is no death signal. */
 static _Noreturn void run(int socket, int lease)
 {

@@ -158,7 +158,7 @@ static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, c
     return job;
 }
 
-/* Whether the job's outcome is the wait's too. The same files may be asked of another URL. */
+/* Whether the job's outcome is the wait's too. The same files may be requested from another URL. */
 static bool job_serves(const struct job *job, const struct artifact_wait *wait)
 {
     if (job->kind != JOB_FETCH || job->cancelled) return false;

@@ -22,8 +22,8 @@ struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
 /* Ends all waits without calling them, and waits for its threads. The loop's next turn frees it. */
 void artifact_cache_close(struct artifact_cache *cache);
 
-/* Whether the folder was there when a thread last looked, and is not being removed. Has one
- * look again, in case somebody has deleted it. */
+/* Whether the folder was there when a thread last checked, and is not being removed. Schedules
+ * another check, in case somebody has deleted it. */
 bool artifact_cache_has(struct artifact_cache *cache, const char *folder);
 
 struct artifact_wait;

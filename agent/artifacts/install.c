@@ -68,7 +68,7 @@ static bool fetch(const struct install *install, const Brood__Artifact *artifact
 static bool await_unpacker(const struct install *install, pid_t pid, int output, GError **error)
 {
     uint64_t deadline_ms = clock_boot_ms() + LIMIT_FETCH_MS;
-    struct pollfd closed = {.fd = output}; /* POLLHUP needs no asking */
+    struct pollfd closed = {.fd = output}; /* POLLHUP is always reported */
     int status = -1;
     while (poll(&closed, 1, POLL_MS) <= 0 && !*install->cancelled &&
            clock_boot_ms() < deadline_ms) {}

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Takes over what brood-unpack has left: all becomes this user's, with mode 0755 or 0644. Fails
- * with ERROR_INVALID for a special file, or a link that leads out of `root`. */
+/* Makes the output of brood-unpack safe to use: all of it becomes this user's, with mode 0755 or
+ * 0644. Fails with ERROR_INVALID for a special file, or a link that leads out of `root`. */
 bool tree_sanitize(const char *root, GError **error);
 /* Makes all of it durable. */
 bool tree_sync(const char *root, GError **error);

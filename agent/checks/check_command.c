@@ -19,7 +19,7 @@
 #define EXIT_NOT_RUN 127         /* as a shell reports it */
 #define READS_MAX 16             /* enough to drain a pipe */
 
-/* The pid_t of killed commands. Waiting for one could block for ever. */
+/* The pid_t of killed commands. Waiting for one could block forever. */
 static GArray *unreaped;
 
 enum stage { RUNNING, IN_GRACE, KILLED };

@@ -18,7 +18,7 @@ struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_o
                                           uint64_t limit_ms,
                                           void (*done)(bool good, const char *why, void *data),
                                           void *data);
-/* Kills it; `done` is not called any more. NULL is taken. */
+/* Kills it; `done` is not called any more. Accepts NULL. */
 void check_command_cancel(struct check_command *command);
 
 #endif

@@ -139,7 +139,7 @@ check_order_begin(uv_loop_t *loop, struct launch *launch, struct job_pool *accou
     return order;
 }
 
-/* `found` is not called any more. NULL is taken. */
+/* `found` is not called any more. Accepts NULL. */
 static void check_order_free(struct check_order *order)
 {
     if (order == NULL) return;
@@ -226,7 +226,7 @@ static void subject_free(void *data)
     g_free(subject);
 }
 
-/* ---------------------------------------------------------------- what was found out */
+/* ---------------------------------------------------------------- results */
 
 /* Feeding an event may free the subject, so it must be looked up again afterwards. */
 static struct subject *find_again(struct child_checks *checks,
@@ -308,7 +308,7 @@ static void apply_decision(struct subject *subject, const struct check_decision 
     run_due(checks, &identity);
 }
 
-/* What a child or its check says becomes a reason, a status and an event. */
+/* The output of a child or its check becomes a reason, a status and an event. */
 static void mask_secrets(const struct subject *subject, char *text)
 {
     const struct child_checks *checks = subject->checks;
@@ -369,7 +369,7 @@ static void on_deadline(void *data)
         if (subject == NULL || subject->deadline_ms > clock_boot_ms()) break;
         struct warden_identity identity = subject->identity;
         set_deadline(subject, UINT64_MAX);
-        /* A notice that was sent in time counts, even if it is still in the socket. */
+        /* A notification that was sent in time counts, even if it is still in the socket. */
         if (subject->notify != NULL) notify_drain(subject->notify);
         run_due(checks, &identity);
     }
@@ -461,7 +461,7 @@ static void begin_probe(struct subject *subject)
     subject->probe = probe_begin(checks->loop, &options, on_probe_done, subject);
 }
 
-/* ---------------------------------------------------------------- who is looked after */
+/* ---------------------------------------------------------------- adding and removing processes */
 
 static struct subject *add_subject(struct child_checks *checks, const char *name,
                                    const struct supervisor_watched *watched)

@@ -18,7 +18,7 @@ struct child_checks;
 /* Borrows `launch`, which prepares the commands of checks. Copies `hooks`. */
 struct child_checks *child_checks_open(uv_loop_t *loop, struct launch *launch,
                                        const struct child_checks_hooks *hooks);
-/* Freed by the loop's next turn. NULL is taken. */
+/* Freed by the loop's next turn. Accepts NULL. */
 void child_checks_close(struct child_checks *checks);
 
 /* The address at which others reach the node's children. */

@@ -40,7 +40,7 @@ static bool send_request(int diag, int family, unsigned port)
     return send(diag, &request, sizeof request, 0) == sizeof request;
 }
 
-/* False after the last part of the answer. */
+/* False after the last part of the response. */
 static bool read_response(int diag, GArray *sockets)
 {
     _Alignas(struct nlmsghdr) char bytes[RESPONSE_BYTES];

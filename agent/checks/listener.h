@@ -16,7 +16,7 @@ enum listener {
 unsigned long listener_socket(unsigned port);
 
 /* `address`: TCP over IPv4 or IPv6, of this machine, with its port. `inode`: of a socket that
- * listens there, unless the answer is UNKNOWN. */
+ * listens there, unless the result is UNKNOWN. */
 enum listener listener_of(const struct sockaddr_storage *address,
                           const struct process_owner *process_owner, unsigned long *inode);
 

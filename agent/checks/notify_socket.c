@@ -18,7 +18,7 @@ struct notify {
     void *data;
 };
 
-/* Looks at the next datagram, which stays where it is: its size, or -1. `sender` is 0 when the
+/* Peeks at the next datagram. Returns its size, or -1. `sender` is 0 when the
  * kernel does not say who it is. */
 static ssize_t peek(const struct notify *notify, char *bytes, size_t size, pid_t *sender)
 {

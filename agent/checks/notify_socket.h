@@ -20,7 +20,7 @@ void notify_expect_runner(struct notify *notify,
                           void (*on_report)(const Brood__RunnerReport *report, void *data));
 /* Handles the messages that are already in the socket. */
 void notify_drain(struct notify *notify);
-/* Freed by the loop's next turn. NULL is taken. */
+/* Freed by the loop's next turn. Accepts NULL. */
 void notify_close(struct notify *notify);
 
 #endif

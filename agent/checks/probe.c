@@ -5,7 +5,8 @@
 #include <string.h>
 
 #define WORDS_MS 200 /* to wait for the body of an error */
-/* The rest of an answer is read within these limits: many servers log each client that hangs up. */
+/* The rest of a response is read within these limits: many servers log each client that hangs up.
+ */
 #define REST_MS 1000
 #define REST_BYTES (256u * 1024)
 
@@ -82,7 +83,7 @@ static void fail(struct probe *probe, const char *how)
     if (!probe->reported) report(probe, false, "%s", how);
 }
 
-/* Reports the result once the status is known. The rest of the answer is discarded. */
+/* Reports the result once the status is known. The rest of the response is discarded. */
 static void report_status(struct probe *probe)
 {
     g_autofree char *words = http_response_summary(&probe->response);

@@ -14,7 +14,7 @@ struct probe_options {
     uint32_t port;
     const char *path; /* GET it and expect 2xx or 3xx; NULL: a connection is enough */
     const char *host; /* the Host header; NULL: localhost */
-    /* Only this child's answer counts; NULL: anyone's. Its strings and `owners` must outlive the
+    /* Only this child's response counts; NULL: anyone's. Its strings and `owners` must outlive the
      * probe. */
     const struct process_owner *child;
     struct port_owners *owners;
@@ -26,7 +26,7 @@ struct probe;
  * when all is well. */
 struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
                           void (*done)(bool good, const char *why, void *data), void *data);
-/* `done` is not called any more. Not for one that has answered. NULL is taken. */
+/* `done` is not called any more. Not for one that has called it. Accepts NULL. */
 void probe_cancel(struct probe *probe);
 
 #endif

@@ -1,7 +1,7 @@
-/* check_policy.h — when one process is checked, and what the answers mean: it is ready, it was not
+/* check_policy.h — when one process is checked, and what the results mean: it is ready, it was not
  * ready in time, it is not healthy any more.
- * Pure: callers bring answers, notices and the time in (CLOCK_BOOTTIME in milliseconds), and carry
- * out what check_due asks for (checks.c, or a test). */
+ * Pure: callers bring results, notifications and the time in (CLOCK_BOOTTIME in milliseconds), and
+ * carry out what check_due decides (checks.c, or a test). */
 #ifndef BROOD_AGENT_DECIDE_CHECK_POLICY_H
 #define BROOD_AGENT_DECIDE_CHECK_POLICY_H
 
@@ -35,7 +35,7 @@ struct check {
     uint64_t wait_ms;                /* READINESS: before the next one */
     uint64_t explain_ms;             /* READINESS: a failed probe is reported from then on */
     uint64_t leaving_ms;             /* after STOPPING=1: no checks until then */
-    uint64_t limit_ms;               /* when patience ends; UINT64_MAX: never */
+    uint64_t limit_ms;               /* when timeout_ms ends; UINT64_MAX: never */
     uint64_t start_end_ms;           /* end of the start period; 0 after the first success */
     uint32_t failed;                 /* probes in a row */
     char last[CHECK_REASON_SIZE];    /* why the last one failed; "": none has */
@@ -46,8 +46,8 @@ struct check {
 };
 
 enum check_verdict {
-    CHECK_WAIT,  /* until check_deadline_ms, or for an answer or a notice */
-    CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the answer goes to check_probe_done */
+    CHECK_WAIT,  /* until check_deadline_ms, or for a result or a notification */
+    CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the result goes to check_probe_done */
     CHECK_PASSED,
     CHECK_FAILED,  /* with `failure` and `reason` */
     CHECK_UNREADY, /* for some time now, because of `reason`; repeated at intervals */
@@ -66,14 +66,15 @@ void check_open(struct check *check, const char *reported);
 void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
                  uint64_t started_ms, uint64_t seed, uint64_t now_ms);
 
-/* What to do now. Call it again after PROBE and TELL; call check_enter after FAILED and PASSED. */
+/* What to do now. Call it again after PROBE and REPORT; call check_enter after FAILED and PASSED.
+ */
 struct check_decision check_due(struct check *check, uint64_t now_ms);
-/* The probe that was asked for has ended: well, or with `why`. */
+/* The probe has ended: successfully, or with `why`. */
 struct check_decision check_probe_done(struct check *check, bool good, const char *why,
                                        uint64_t now_ms);
 struct check_decision check_notified(struct check *check, const struct notify_message *message,
                                      uint64_t now_ms);
-/* When to ask check_due again; UINT64_MAX: not before something happens. */
+/* When to call check_due again; UINT64_MAX: not before something happens. */
 uint64_t check_deadline_ms(const struct check *check);
 
 /* WATCHDOG_USEC for the child's environment; 0: it has no watchdog. */

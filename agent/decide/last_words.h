@@ -22,7 +22,7 @@ struct last_words {
     size_t size;                  /* of `line` */
     char line[LAST_WORDS_BYTES];  /* that is being written */
     char last[LAST_WORDS_BYTES];  /* that is no part of a trace */
-    char error[LAST_WORDS_BYTES]; /* in which a runtime said why it ends; empty: in none */
+    char error[LAST_WORDS_BYTES]; /* the line in which a runtime reported why it ends, or empty */
     char cause[LAST_WORDS_BYTES];
     unsigned later; /* ordinary lines since `error` */
     bool follows;   /* the previous line was an ordinary one */

@@ -10,7 +10,7 @@ struct lease {
     uint64_t end_ms;         /* 0: there has been none */
     uint64_t lease_ms;       /* T; 0 until the first grant or registration */
     uint64_t kill_budget_ms; /* K */
-    uint64_t renew_at_ms;    /* when to ask next */
+    uint64_t renew_at_ms;    /* when to send the next request */
     uint64_t sent_ms;        /* when the request under way was sent; 0: none is */
     uint64_t second_ms;      /* the same for the hedged request to a second server */
 };
@@ -29,10 +29,10 @@ void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
 /* After a grant: brings the next renewal forward to a time that is `phase` modulo T/5. Agents with
  * different phases then do not stay in step after they have waited for the same election. */
 void lease_keep_phase(struct lease *lease, uint64_t phase);
-/* It was not: ask again after `wait_ms`, at most T/50. */
+/* It was not: retry after `wait_ms`, at most T/50. */
 void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms);
 
-/* When to send a hedged request to a second server: after T/20 without an answer. */
+/* When to send a hedged request to a second server: after T/20 without a response. */
 uint64_t lease_second_at_ms(const struct lease *lease);
 void lease_second_sent(struct lease *lease, uint64_t now_ms);
 /* The second one was granted: the end counts from when that was sent. Nothing is under way then. */
@@ -54,7 +54,7 @@ struct pulse {
     uint64_t pinged_ms; /* the oldest unanswered ping; 0: none */
     unsigned pings;     /* how many there are */
 };
-/* Counts a ping. Returns how long the loop has not answered. */
+/* Counts a ping. Returns how long the loop has not responded. */
 uint64_t pulse_ping(struct pulse *pulse, uint64_t now_ms);
 void pulse_pong(struct pulse *pulse);
 /* Does the loop hang? That takes several unanswered pings, since time also passes in a suspend. */

@@ -20,16 +20,16 @@ bool reports_ready(const struct reports *reports);
 /* Nothing waits and nothing is under way. */
 bool reports_idle(const struct reports *reports);
 
-/* Takes the statuses that have waited longest, at most LIMIT_REPORT_CHILDREN: they are under way
+/* Returns the statuses that have waited longest, at most LIMIT_REPORT_CHILDREN: they are under way
  * until one of the next two is called. The statuses are borrowed until then; the array until the
  * next change. Nothing may be under way. */
 Brood__ChildStatus *const *reports_begin_batch(struct reports *reports, size_t *count);
-/* They have arrived: `ended` is called for each one that says so (status borrowed). */
+/* They have arrived: `ended` is called for each one that has ended (status borrowed). */
 void reports_arrived(struct reports *reports,
                      void (*ended)(const Brood__ChildStatus *status, void *data), void *data);
 /* They have not, or may not have: they wait again, but for those that newer ones replace. */
 void reports_failed(struct reports *reports);
-/* Forgets everything: a new registration tells it all again. */
+/* Forgets everything: a new registration reports it all again. */
 void reports_clear(struct reports *reports);
 
 #endif

@@ -62,7 +62,7 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
                                        uint64_t ran_ms, struct restart_history *history,
                                        uint64_t seed, uint64_t now_ms);
 
-/* Does its policy ask for another start after such an end, whatever its budget says? */
+/* Does its policy require another start after such an end, regardless of its budget? */
 bool restart_is_wanted(const Brood__ChildSpec *spec, const struct child_exit *exit);
 
 /* A seed for one end of one process; well spread, so that children that crash together do not

@@ -1,4 +1,4 @@
-/* secret_mask.h — replaces a child's secrets by "***" in what the child says. Pure.
+/* secret_mask.h — replaces a child's secrets by "***" in the child's output. Pure.
  * It finds each line of a value that has LIMIT_MASKED_MIN bytes or more, and the beginning of such
  * a line where a text was cut. It catches accidents; a child that encodes its secret gets past it.
  */
@@ -14,8 +14,8 @@ struct secret_mask;
 struct secret_mask *secret_mask_new(const Brood__ChildSpec *spec);
 /* Accepts NULL. */
 void secret_mask_free(struct secret_mask *mask);
-/* Takes the stream's next bytes and returns what may be shown now; the caller frees it. Bytes that
- * may be the beginning of a secret are held back until more come, or the stream `ends`. */
+/* Consumes the stream's next bytes and returns what may be shown now; the caller frees it. Bytes
+ * that may be the beginning of a secret are held back until more come, or the stream `ends`. */
 GString *secret_mask_pass(struct secret_mask *mask, const char *bytes, size_t size, bool ends);
 
 /* Masks a text in place; it never grows. It may have been cut at its end, and before each "…". */

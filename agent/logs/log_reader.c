@@ -39,7 +39,7 @@ struct log_reader {
     uint64_t last_ms;      /* when the last line that was read was written */
     GString *block;        /* read, not yet split into lines */
     GString *ready;        /* text that waits for a buffer */
-    size_t ready_at;       /* so much of it has been taken */
+    size_t ready_at;       /* so much of it has been copied out */
     struct open_line lines[3]; /* one of each stream */
     int within;                /* the stream whose unfinished line ends `ready`, or NO_STREAM */
     bool at_end;
@@ -176,8 +176,8 @@ static void parse_block(struct log_reader *reader)
 /* Reads lines backwards. Not by mmap, which raises SIGBUS if a file is truncated meanwhile. */
 struct scan {
     const GArray *files;
-    struct log_place at; /* before this place nothing was looked at yet */
-    uint64_t bytes_left; /* to look at */
+    struct log_place at; /* before this place nothing was scanned yet */
+    uint64_t bytes_left; /* to scan */
     uint64_t begin;      /* of `block`, in the file of `at` */
     size_t size;
     char block[BLOCK_BYTES];

@@ -15,7 +15,7 @@ struct log_request {
     struct log_reader *reader;
     struct log_request_hooks hooks;
     char *name;
-    uint64_t until; /* it follows up to the end of this epoch; 0: for ever */
+    uint64_t until; /* it follows up to the end of this epoch; 0: forever */
     uint64_t tail;
     bool busy;    /* a thread has the reader */
     bool begun;   /* the files have been looked for … */
@@ -107,7 +107,7 @@ static void request_free(struct log_request *request)
     g_free(request);
 }
 
-/* The answer must include what the agent has read from the child by now. */
+/* The response must include what the agent has read from the child by now. */
 static void read_in_thread(uv_work_t *work)
 {
     struct log_request *request = work->data;

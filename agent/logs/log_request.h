@@ -34,13 +34,14 @@ struct log_request *log_request_open(uv_loop_t *loop, struct MHD_Connection *con
 bool log_request_is_ready(const struct log_request *request);
 /* Once it is ready: is there any output of the name? */
 bool log_request_has_found(const struct log_request *request);
-/* Queues the answer. */
+/* Queues the response. */
 enum MHD_Result log_request_respond(struct log_request *request);
 /* To be called periodically: sends unfinished lines, and notices that the epoch is over. */
 void log_request_tick(struct log_request *request);
 /* The client has closed its side: ends the request if it only waits for more output. */
 void log_request_disconnected(struct log_request *request);
-/* Ends the request with what has been read. A follower's answer is aborted, as it is incomplete. */
+/* Ends the request with what has been read. A follower's response is aborted, as it is incomplete.
+ */
 void log_request_end(struct log_request *request);
 /* The connection is over. Freed now, or when its thread is done. */
 void log_request_close(struct log_request *request);

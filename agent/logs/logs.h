@@ -13,10 +13,10 @@
 struct logs;
 /* Creates the directory if needed. */
 struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error);
-/* Drains the pipes and flushes the files. The loop's next turn frees it. Takes NULL. */
+/* Drains the pipes and flushes the files. The loop's next turn frees it. Accepts NULL. */
 void logs_close(struct logs *logs);
 /* Drains and closes every pipe, also one that a process outside of its child still holds, which
- * would keep the loop running. Takes NULL. */
+ * would keep the loop running. Accepts NULL. */
 void logs_detach_all(struct logs *logs);
 
 /* Takes ownership of `output` (stdout, stderr; -1: none) and reads it until end of file. `spec`,

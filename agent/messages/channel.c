@@ -198,7 +198,7 @@ static void connection_close(struct connection *connection)
 
 static bool is_response(const struct channel_call *call, const struct channel_line *line)
 {
-    if (call->id == 0 || call->outgoing != NULL) return false; /* not asked yet */
+    if (call->id == 0 || call->outgoing != NULL) return false; /* not sent yet */
     if (call->responses == NULL) return line->id == call->id && strcmp(line->type, "reply") == 0;
     return (line->id == 0 || line->id == call->id) && g_strv_contains(call->responses, line->type);
 }
@@ -318,7 +318,7 @@ static struct outgoing *enqueue(struct connection *connection, GBytes *line)
     return outgoing;
 }
 
-/* ---------------------------------------------------------------- asking */
+/* ---------------------------------------------------------------- requests */
 
 static struct connection *find(struct channels *channels, const struct channel_order *order,
                                enum channel_outcome *refusal)

@@ -1,13 +1,13 @@
-/* channel.h — messages to the children of this node, and their answers, over the sockets that
+/* channel.h — messages to the children of this node, and their responses, over the sockets that
  * children with "channel": true have as BROOD_CHANNEL_FD. Loop thread only.
  *
  * One connection for each such child that lives. The warden keeps our end of each socket too, so
  * what was written to it survives this process: a child reads it though the agent was restarted;
- * answers that were awaited then are dropped. Nothing is delivered twice: a message is given to the
- * socket at most once.
+ * responses that were awaited then are dropped. Nothing is delivered twice: a message is given to
+ * the socket at most once.
  *
  * What waits for a child that does not read is bounded (CHANNEL_BUSY), and dropped at its time
- * limit unless it was begun; what a child says is read at a bounded rate. */
+ * limit unless it was begun; what a child writes is read at a bounded rate. */
 #ifndef BROOD_AGENT_MESSAGES_CHANNEL_H
 #define BROOD_AGENT_MESSAGES_CHANNEL_H
 
@@ -34,15 +34,15 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
 
 enum channel_outcome {
-    CHANNEL_DONE,      /* the message was given to the socket; the answer has come */
-    CHANNEL_TIMEOUT,   /* it does not read, or does not answer */
+    CHANNEL_DONE,      /* the message was given to the socket; the response has come */
+    CHANNEL_TIMEOUT,   /* it does not read, or does not respond */
     CHANNEL_ENDED,     /* its process has ended, or closed the channel, before that */
     CHANNEL_NONE,      /* there is no open channel of that name and epoch */
     CHANNEL_BUSY,      /* too much waits for it */
     CHANNEL_TOO_LARGE, /* the value is larger than LIMIT_MESSAGE_BYTES */
 };
 
-/* `line` is what was answered (CHANNEL_DONE of an ask or a call; otherwise NULL), borrowed for the
+/* `line` is the response (CHANNEL_DONE of a request or a call; otherwise NULL), borrowed for the
  * time of the call. May use any function here. */
 typedef void (*channel_done)(enum channel_outcome outcome, const struct channel_line *line,
                              void *data);
@@ -65,7 +65,7 @@ struct channel_call;
  *
  * channel_send: done once it was given to the socket, whole.
  * channel_request:  with an id; done at the next line whose type is one of `responses`
- * (NULL-terminated, borrowed for ever) and which names that id or none. channel_call: with an id;
+ * (NULL-terminated, borrowed forever) and which names that id or none. channel_call: with an id;
  * done at the line of type "reply" with that id. */
 struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);

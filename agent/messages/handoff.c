@@ -22,14 +22,14 @@ struct handoff_request {
     char *name;
     uint64_t epoch;
     uint32_t incarnation;
-    uint64_t index; /* of the question, or of the state */
+    uint64_t index; /* of the request, or of the state */
     bool delivers;
-    bool conflicts;             /* it is asked because another has taken its place */
+    bool conflicts;             /* it is requested because another has taken its place */
     bool over;                  /* finished: to be freed */
     struct channel_call *call;  /* NULL: refused, or written */
     enum channel_outcome begun; /* when it was refused: why */
     uint64_t due_ms;            /* when to call advance */
-    uint64_t limit_ms;          /* by when the state should be read; 0: trouble was reported */
+    uint64_t limit_ms;          /* by when the state should be read; 0: an error was reported */
     uint64_t within_ms;
 };
 
@@ -90,7 +90,7 @@ static char *describe_outcome(const struct handoff_request *request, enum channe
     return g_strdup("its answer makes no sense");
 }
 
-/* ---------------------------------------------------------------- asking */
+/* ---------------------------------------------------------------- requests */
 
 static const char *const responses[] = {"restart", "resume", "ignore", NULL};
 
@@ -178,7 +178,7 @@ void handoffs_resolve_conflict(struct handoffs *handoffs, const struct superviso
     send_request(handoffs, effect, "resolve_conflict", 0, assignment->spec->handoff_timeout_ms);
 }
 
-/* ---------------------------------------------------------------- giving */
+/* ---------------------------------------------------------------- delivery */
 
 static void feed_delivered(struct handoff_request *request, const char *error_text)
 {

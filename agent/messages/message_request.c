@@ -217,7 +217,7 @@ bool message_request_is_ready(const struct message_request *request)
     return request->begun && request->awaited == 0;
 }
 
-/* ---------------------------------------------------------------- the answer */
+/* ---------------------------------------------------------------- the response */
 
 enum MHD_Result message_request_respond(struct message_request *request)
 {

@@ -6,7 +6,7 @@
  *                                    {"name":"db","status":"timeout","code":"timeout",
  *                                     "detail":"…","ms":5000}]}
  *
- * in the order of `to`. `code` is what a request to this one child is answered with. */
+ * in the order of `to`. `code` is the status of a request to this one child. */
 #ifndef BROOD_AGENT_MESSAGES_MESSAGE_REQUEST_H
 #define BROOD_AGENT_MESSAGES_MESSAGE_REQUEST_H
 
@@ -31,12 +31,12 @@ struct message_request *message_request_open(struct MHD_Connection *connection,
 /* More of the body. */
 void message_request_append(struct message_request *request, const char *bytes, size_t size);
 /* The body is complete: gives the message to the channels, and suspends the connection while
- * answers are awaited. False with `fault`: it makes no sense. */
+ * responses are awaited. False with `fault`: it makes no sense. */
 bool message_request_begin(struct message_request *request, struct fault *fault);
 bool message_request_has_begun(const struct message_request *request);
-/* Every child has answered, or cannot any more. */
+/* Every child has responded, or cannot any more. */
 bool message_request_is_ready(const struct message_request *request);
-/* Queues the answer. */
+/* Queues the response. */
 enum MHD_Result message_request_respond(struct message_request *request);
 /* No more waiting. */
 void message_request_end(struct message_request *request);

@@ -24,7 +24,8 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
                                        const Brood__ChildStatus *status, size_t *count,
                                        struct start_failure *failure);
 void launch_free_ports(Brood__PortEntry **ports, size_t count);
-/* After a child's end: says which of its ports another program holds. For g_free; NULL if none. */
+/* After a child's end: describes which of its ports another program holds. For g_free; NULL if
+ * none. */
 char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
 /* The child is gone: others may have its ports. */
 void launch_release(struct launch *launch, const char *name);

@@ -12,7 +12,7 @@
 
 /* 127.255.255.254: a loopback address that no program binds by itself. */
 #define UNUSED_ADDRESS 0x7ffffffeu
-#define LINKS_READ_MAX 100000 /* descriptors of all processes that are looked at */
+#define LINKS_READ_MAX 100000 /* descriptors of all processes that are scanned */
 #define FRESH_TIMES 20        /* a scan is cached for this many times its duration */
 
 static int bind_there(const void *address, socklen_t size, int reuse)

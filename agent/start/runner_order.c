@@ -56,7 +56,7 @@ void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *s
 {
     struct warden_start *start = &order->message;
     Brood__RunnerOrder inner = BROOD__RUNNER_ORDER__INIT;
-    /* Sharing the program's socket keeps its notices and the runner's reports in order. */
+    /* Sharing the program's socket keeps its notifications and the runner's reports in order. */
     g_autofree char *socket = start->notify
                                   ? g_strdup(g_environ_getenv(order->variables, "NOTIFY_SOCKET"))
                                   : launch_name_notify_socket();

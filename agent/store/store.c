@@ -20,7 +20,7 @@
 /* A buffered write takes under a millisecond; the kernel's throttling adds tenths of a second. */
 #define WRITE_TIMEOUT_MS 1000
 
-#define MANY_US (100 * G_TIME_SPAN_MILLISECOND) /* far below the disk thread's patience */
+#define MANY_US (100 * G_TIME_SPAN_MILLISECOND) /* far below the disk thread's timeout */
 
 /* One change on the disk. */
 struct write {

@@ -16,8 +16,7 @@
 #define CLEAR_WARNING_MS 5000
 #define ENTRY_SIZE 128 /* fenced/name.epoch.incarnation, and the name of a file in it */
 
-/* The leaf that the warden enters so that controllers can be enabled. Older wardens use this
- * name. */
+/* The leaf that the warden enters so that controllers can be enabled. */
 #define OWN_LEAF "brood-keeper"
 
 /* The parent of all cgroups that end with the lease, so that one write kills them all. */

@@ -8,7 +8,7 @@
 /* Removes `top`, if it exists, and all directories below it. False with errno if one has
  * processes. */
 bool kernel_tree_remove(int at, const char *top);
-/* Visits each directory in the open directory `at`, until `visit` says false. */
+/* Visits each directory in the open directory `at`, until `visit` returns false. */
 void kernel_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
                                 void *data);
 /* mkdir, after removing what is left over at that path. False with errno. */

@@ -11,7 +11,7 @@ void members_signal(const struct process *process, int number, uint64_t before_m
 /* Counts and names all but the main process: "nginx (pid 12), sleep (pid 14) and 3 more". Leaves
  * out nested cgroups. */
 unsigned members_name(const struct process *process, char *text, size_t size);
-/* The pid that the kernel has given out last; 0 if it does not say. */
+/* The pid that the kernel has given out last; 0 if that is unknown. */
 pid_t members_last_pid(void);
 
 #endif

@@ -253,6 +253,6 @@ _Noreturn void spawn_run(const struct spawn *spawn)
 failed:
     failure.error = errno;
     ssize_t ignored = write(outcome, &failure, sizeof failure);
-    (void)ignored; /* nobody is left to be told */
+    (void)ignored; /* there is nowhere to report it */
     _exit(EXIT_NOT_STARTED);
 }

@@ -1,11 +1,10 @@
 /* channel_line.h — the lines on a channel: one JSON object each, as bytes. Pure.
  *
- * To a child:   {"type":"message","body":…}           a message that wants no answer
+ * To a child:   {"type":"message","body":…}           a message that wants no response
  *               {"type":"message","id":7,"body":…}    a call: {"type":"reply","id":7,"body":…}
- *               {"type":"begin_handoff","id":8}       and so on: the answer's type says it all;
- *                                                     it may name the id
- * An empty line, or one that is no such object, is skipped by both sides: it is the rest of a line
- * whose writer ended in the middle of it. */
+ *               {"type":"begin_handoff","id":8}       and so on: the response is identified by its
+ * type; it may name the id An empty line, or one that is no such object, is skipped by both sides:
+ * it is the rest of a line whose writer ended in the middle of it. */
 #ifndef BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
 #define BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
 

@@ -4,7 +4,7 @@
  *
  * that is: milliseconds since 1970, the stream, epoch.incarnation of the process, the text.
  * `stdout+` and `stderr+` mark text that goes on in the next line of the same stream and process:
- * its end had not come yet. The stream `brood` is what brood itself has to say, of output that was
+ * its end had not come yet. The stream `brood` holds brood's own messages about output that was
  * lost. */
 #ifndef BROOD_AGENT_DECIDE_FORMATS_LOG_LINE_H
 #define BROOD_AGENT_DECIDE_FORMATS_LOG_LINE_H

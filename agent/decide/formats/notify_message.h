@@ -1,5 +1,5 @@
-/* notify_message.h — what a daemon says on its NOTIFY_SOCKET, in systemd's words (sd_notify(3)).
- * Pure. */
+/* notify_message.h — what a daemon sends to its NOTIFY_SOCKET, in systemd's protocol
+ * (sd_notify(3)). Pure. */
 #ifndef BROOD_AGENT_DECIDE_FORMATS_NOTIFY_MESSAGE_H
 #define BROOD_AGENT_DECIDE_FORMATS_NOTIFY_MESSAGE_H
 
@@ -16,7 +16,7 @@ struct notify_message {
     bool alive;                      /* WATCHDOG=1 */
     bool trigger;                    /* WATCHDOG=trigger: it asks to be treated as failed */
     bool has_text;                   /* STATUS= */
-    uint64_t extend_ms;              /* EXTEND_TIMEOUT_USEC=; 0: not said */
+    uint64_t extend_ms;              /* EXTEND_TIMEOUT_USEC=; 0: absent */
     char text[NOTIFY_TEXT_SIZE + 1]; /* valid UTF-8 without control characters */
 };
 

@@ -68,15 +68,13 @@ enum supervisor_effect_kind {
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
     EFFECT_RUNNER_REQUEST,   /* `request` with `value` */
-    EFFECT_HANDOFF_REQUEST,  /* ask it for its state as its assignment says: EVENT_HANDOFF_RESPONSE
-                              */
-    EFFECT_CONFLICT_REQUEST, /* tell it of the other and ask for its state: EVENT_CONFLICT_RESPONSE
-                              */
-    EFFECT_HANDOFF_DELIVER,  /* give it the state of its assignment: EVENT_HANDOFF_DELIVERED */
+    EFFECT_HANDOFF_REQUEST,  /* request its state; EVENT_HANDOFF_RESPONSE follows */
+    EFFECT_CONFLICT_REQUEST, /* the same, as another has its place: EVENT_CONFLICT_RESPONSE */
+    EFFECT_HANDOFF_DELIVER,  /* send it its assignment's state: EVENT_HANDOFF_DELIVERED */
     EFFECT_SAVE,             /* write the record */
     EFFECT_FORGET,           /* remove the record */
-    EFFECT_REPORT,           /* tell the control plane the status */
-    EFFECT_REPORT_DEAD,      /* tell it that a disowned epoch has no process left */
+    EFFECT_REPORT,           /* report the status to the control plane */
+    EFFECT_REPORT_DEAD,      /* report that a disowned epoch has no process left */
     EFFECT_REPORT_STUCK,     /* or that its process cannot be killed */
     EFFECT_CHECK,            /* its checks have changed: see supervisor_watched */
 };
@@ -108,13 +106,11 @@ void supervisor_free(struct supervisor *supervisor);
 bool supervisor_recall(struct supervisor *supervisor, const Brood__AgentRecord *record,
                        bool same_boot);
 
-/* Takes one event at `now_ms` (never less than before) and appends to `effects` what must be done,
- * in order.
- * ownership  borrows `event`; names in `effects` belong to `supervisor` until its next step
- * errors     nothing has changed then
- *            ERROR_NOT_FOUND  no such child, or another process of it
- *            ERROR_STALE      an epoch or index lower than one seen
- *            ERROR_INVALID    an assignment without name, epoch or command */
+/* Handles one event at `now_ms` (never less than before) and appends to `effects` what must be
+ * done, in order. ownership  borrows `event`; names in `effects` belong to `supervisor` until its
+ * next step errors     nothing has changed then ERROR_NOT_FOUND  no such child, or another process
+ * of it ERROR_STALE      an epoch or index lower than one seen ERROR_INVALID    an assignment
+ * without name, epoch or command */
 bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wall_ms,
                      const struct supervisor_event *event, struct supervisor_effects *effects,
                      GError **error);
@@ -158,7 +154,7 @@ struct supervisor_child_view {
     bool idle;           /* nothing of it lives: it waits for its start, or has ended */
     bool disowned;       /* being killed; it has no status */
     bool unkillable;     /* it was killed, and does not end */
-    bool conflict;       /* another has its place: it is asked for its state before it is killed */
+    bool conflict;       /* another has its place: its state is requested before it is killed */
     uint64_t next_epoch; /* while disowned: of what takes its place; 0: nothing does */
     const Brood__ChildStatus *status;
 };

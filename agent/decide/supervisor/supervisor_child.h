@@ -28,10 +28,10 @@ struct child {
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
     uint64_t signal_seen; /* signal_index up to which signals were delivered, or came too early */
-    uint64_t reload_requested;  /* the reload_index that its runner was asked for */
-    uint64_t handoff_requested; /* Assignment.handoff that was asked, or answered for it */
+    uint64_t reload_requested;  /* the reload_index that was sent to its runner */
+    uint64_t handoff_requested; /* Assignment.handoff that was requested, or responded to for it */
     uint64_t handoff_sent;      /* which state its process was given, or is being given */
-    bool conflict; /* another has taken its place: it is asked for its state, and goes */
+    bool conflict;              /* another has taken its place: its state is requested, and goes */
     struct restart_history history;
     bool watched;                        /* its spec had something to be checked */
     uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
@@ -54,7 +54,7 @@ bool assignment_is_temporary(const Brood__Assignment *assignment);
 bool assignment_limits_stop(const Brood__Assignment *assignment);
 /* The shorter of that limit and the spec's shutdown_ms; -1: none. */
 int64_t assignment_stop_ms(const Brood__Assignment *assignment);
-/* Has a child that was replaced answered resolve_conflict, or ended? */
+/* Has a child that was replaced responded to resolve_conflict, or ended? */
 bool child_has_conflict_response(const struct child *child);
 /* Has its runner come as far as `stage`? True if it has none. */
 bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage stage);

@@ -1,6 +1,6 @@
-/* supervisor_handoff.c — the state that a child hands over when it is moved: it is asked for it,
- * and its next process, elsewhere or here, is given it once that is ready. The control plane keeps
- * the state in between. */
+/* supervisor_handoff.c — the state that a child hands over when it is moved: it is requested from
+ * the old process, and delivered to the next one, here or elsewhere, once that is ready. The
+ * control plane keeps the state in between. */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "base/error.h"
 #include "base/message.h"
@@ -40,10 +40,10 @@ static void follow_request(struct supervisor *supervisor, struct child *child)
     const Brood__Assignment *assignment = child->assignment;
     uint64_t responded = child->status->handoff != NULL ? child->status->handoff->index : 0;
     if (responded != assignment->handoff)
-        g_clear_pointer(&child->status->handoff, message_free); /* its answer is known */
+        g_clear_pointer(&child->status->handoff, message_free); /* its response is known */
     if (assignment->handoff == 0 || responded == assignment->handoff || !child_wants_up(child))
         return;
-    /* Ask only once: an answer always comes, even if the process dies. */
+    /* Request it only once: a response always comes, even if the process dies. */
     if (child->handoff_requested == assignment->handoff || child->state == CHILD_RECALLED) return;
     child->handoff_requested = assignment->handoff;
     if (child->state == CHILD_RUNNING) {
@@ -60,7 +60,7 @@ void supervisor_follow_handoff(struct supervisor *supervisor, struct child *chil
 {
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
     follow_delivery(supervisor,
-                    child); /* first, so that a new answer includes the delivered state */
+                    child); /* first, so that a new response includes the delivered state */
     follow_request(supervisor, child);
 }
 
@@ -109,7 +109,7 @@ bool supervisor_step_conflict_response(struct supervisor *supervisor,
     return true;
 }
 
-/* ---------------------------------------------------------------- news */
+/* ---------------------------------------------------------------- results */
 
 bool supervisor_step_handoff_response(struct supervisor *supervisor,
                                       const struct supervisor_event *event, GError **error)

@@ -7,7 +7,7 @@
 
 enum child_state {
     CHILD_NEW,      /* just made; the first event decides */
-    CHILD_RECALLED, /* known from the disk; the warden has not yet said whether it lives */
+    CHILD_RECALLED, /* known from the disk; the warden has not yet reported whether it lives */
     CHILD_WAITING,  /* should be started; the lease does not allow it */
     CHILD_STARTING,
     CHILD_RUNNING,
@@ -26,7 +26,7 @@ enum child_state {
     CHILD_STATES
 };
 
-/* Events after all questions (retry? allowed? wanted?) have been answered. */
+/* Events after all decisions (retry? allowed? wanted?) have been made. */
 enum life_event {
     LIFE_START,   /* due and allowed */
     LIFE_WAIT,    /* due, but not allowed */

@@ -14,7 +14,7 @@ static void note_started(struct child *child, int32_t pid, uint64_t started_ms, 
     child->executed = true;
     child->started_ms = started_ms;
     MESSAGE_SET(child->status, pid, pid);
-    /* A runner says when the program itself has been started. */
+    /* A runner reports when the program itself has been started. */
     if (child->status->runner == NULL) MESSAGE_SET(child->status, started_at, started_at);
 }
 
@@ -55,7 +55,7 @@ static bool step_exited(struct supervisor *supervisor, struct child *child,
     return true;
 }
 
-/* The child asks for more time to stop. It cannot extend a limit that others have set. */
+/* The child requests more time to stop. It cannot extend a limit that others have set. */
 static bool step_extend(struct supervisor *supervisor, struct child *child,
                         const struct supervisor_event *event, GError **error)
 {

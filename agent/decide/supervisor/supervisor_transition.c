@@ -32,7 +32,7 @@ void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct chi
             *ended_epoch = (struct ended_epoch){child->live_epoch, resume_after};
         return;
     }
-    /* Forgetting is safe: the session already rejects old answers. This is a second defence. */
+    /* Forgetting is safe: the session already rejects old responses. This is a second defence. */
     if (g_hash_table_size(supervisor->ended_epochs) >= ENDED_EPOCHS_MAX)
         g_hash_table_remove_all(supervisor->ended_epochs);
     ended_epoch = g_new(struct ended_epoch, 1);
@@ -51,7 +51,7 @@ static void add_stop(struct supervisor *supervisor, const struct child *child)
 {
     int64_t limit_ms = assignment_stop_ms(child->assignment);
     int signal = child_stop_signal(child);
-    /* An unhealthy child must not take for ever to stop. */
+    /* An unhealthy child must not take forever to stop. */
     if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
     struct supervisor_effect *stop = supervisor_add_effect(supervisor, child, EFFECT_STOP);
     stop->signal = limit_ms == 0 ? 0 : signal;
