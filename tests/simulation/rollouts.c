@@ -166,7 +166,7 @@ static bool check_deployment(const struct deployment *deployment, void *state)
     if (head->modify_index != state_revision(state)) return true;
     trace("%s: %s %s", head->id,
           json_enum_name(&brood__deployment__state__descriptor, (int)head->state), head->reason);
-    if (deployment->blocked) coverage_count(COVERED_ROLLOUT_WAITED);
+    if (deployment->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);
     if (head->superseded_by != NULL) coverage_count(COVERED_SUPERSEDED);
     for (size_t i = 0; i < deployment->step_count; i++)
         check_step(state, &deployment->steps[i]);
