@@ -1,4 +1,5 @@
-/* decimal.h — a number as text, where printf costs too much. Pure; safe in a signal handler. */
+/* decimal.h — a number as text, where printf is unsafe or too slow. Pure; safe in a signal handler.
+ */
 #ifndef BROOD_BASE_DECIMAL_H
 #define BROOD_BASE_DECIMAL_H
 

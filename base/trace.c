@@ -1,9 +1,9 @@
 #include "base/trace.h"
 
 #include "base/clock.h"
-#include "base/decimal.h"
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -33,38 +33,27 @@ static atomic_char *character(struct ring *ring, unsigned long number, size_t co
                               : &ring->tails[row][column - HEAD_SIZE];
 }
 
-void trace_join(enum trace_topic topic, const char *const *parts)
+void trace_note(enum trace_topic topic, const char *format, ...)
 {
     static const char *const names[] = {
-        [TRACE_SERVER] = " server ", [TRACE_LEASE] = " lease ", [TRACE_CHILD] = " child "};
+        [TRACE_SERVER] = "server", [TRACE_LEASE] = "lease", [TRACE_CHILD] = "child"};
     assert(topic < TRACE_TOPICS);
-    char head[2 * DECIMAL_SIZE];
+    int saved = errno;
+    char line[TRACE_LINE_SIZE];
     uint64_t ms = clock_wall_ms();
-    char *point = decimal_put(head, ms / 1000);
-    strcpy(decimal_put(point, 1000 + ms % 1000), names[topic]);
-    *point = '.'; /* in place of the 1 that has kept the leading zeros */
+    int head = snprintf(line, sizeof line, "%" PRIu64 ".%03" PRIu64 " %s ", ms / 1000, ms % 1000,
+                        names[topic]);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(line + head, sizeof line - (size_t)head, format, arguments);
+    va_end(arguments);
 
     unsigned long number = ++rings[topic].count;
     struct slot *slot = &rings[topic].slots[number % TRACE_LINES];
-    size_t size = 0;
     slot->number = 0;
-    for (const char *part = head; part != NULL; part = *parts++)
-        while (*part != '\0' && size < TRACE_LINE_SIZE - 1)
-            atomic_store_explicit(character(&rings[topic], number, size++), *part++,
-                                  memory_order_release);
-    atomic_store_explicit(character(&rings[topic], number, size), '\0', memory_order_release);
+    for (size_t i = 0, size = strlen(line) + 1; i < size; i++)
+        atomic_store_explicit(character(&rings[topic], number, i), line[i], memory_order_release);
     atomic_store_explicit(&slot->number, number, memory_order_release);
-}
-
-void trace_note(enum trace_topic topic, const char *format, ...)
-{
-    int saved = errno;
-    char text[TRACE_LINE_SIZE];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    trace_join(topic, (const char *[]){text, NULL});
     errno = saved;
 }
 

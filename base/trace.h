@@ -17,8 +17,6 @@ enum trace_topic { TRACE_SERVER, TRACE_LEASE, TRACE_CHILD, TRACE_TOPICS };
  * command, no environment, nothing that a child has said. Keeps errno. */
 void trace_note(enum trace_topic topic, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* The same for a frequent line, without printf: TEXT is `parts`, up to a NULL. */
-void trace_join(enum trace_topic topic, const char *const *parts);
 
 /* Takes one line with its newline. False: it wants no more. */
 typedef bool trace_sink(const char *line, size_t size, void *data);

@@ -1,6 +1,5 @@
 #include "controlplane/controlplane.h"
 
-#include "base/decimal.h"
 #include "base/trace.h"
 #include "model/json/json.h"
 #include <inttypes.h>
@@ -22,13 +21,9 @@ static void trace_event(const struct event *event)
                    state != NULL ? state : "-", event->type, event->index);
     } else if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
         const char *state = json_enum_name(&brood__child_state__descriptor, event->state);
-        char epoch[DECIMAL_SIZE], index[DECIMAL_SIZE];
-        decimal_put(epoch, event->epoch);
-        decimal_put(index, event->index);
-        trace_join(TRACE_CHILD, (const char *[]){event->name, " ", state != NULL ? state : "-",
-                                                 " event=", event->type,
-                                                 " node=", event->node != NULL ? event->node : "-",
-                                                 " epoch=", epoch, " index=", index, NULL});
+        trace_note(TRACE_CHILD, "%s %s event=%s node=%s epoch=%" PRIu64 " index=%" PRIu64,
+                   event->name, state != NULL ? state : "-", event->type,
+                   event->node != NULL ? event->node : "-", event->epoch, event->index);
     }
 }
 

@@ -1,5 +1,4 @@
 #include "model/manifest/manifest.h"
-#include "base/decimal.h"
 #include "base/message.h"
 #include "model/json/json_internal.h"
 #include "model/json/json_tree.h"
@@ -202,7 +201,7 @@ static bool add_child(struct reading *reading, Brood__ChildSpec *spec, size_t po
 
 struct replica {
     Brood__ChildSpec spec; /* a shallow copy */
-    char name[LIMIT_NAME_SIZE + 1 + DECIMAL_SIZE];
+    char name[LIMIT_NAME_SIZE + sizeof "-4294967295"];
 };
 
 /* Makes NAME-0 … from a checked, canonical spec. */
@@ -216,7 +215,7 @@ static bool expand(struct reading *reading, const Brood__ChildSpec *spec, size_t
         Brood__ChildSpec *copy = &replicas[i].spec;
         *copy = *spec;
         copy->name = replicas[i].name;
-        decimal_put(stpcpy(stpcpy(copy->name, spec->name), "-"), i);
+        g_snprintf(copy->name, sizeof replicas[i].name, "%s-%zu", spec->name, i);
         if (!add_child(reading, copy, position, path)) return false;
         if (!name_is_valid(copy->name)) {
             return json_path_refuse_key(path, "name", reading->fault,

@@ -1,7 +1,6 @@
 /* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its children, their
  * order. */
 #include "model/manifest/manifest.h"
-#include "base/decimal.h"
 #include "base/hash.h"
 #include "base/little_endian.h"
 #include "base/message.h"
@@ -67,9 +66,7 @@ static void find_higher_numbers(const struct state *state, const Brood__ApplyMan
         uint64_t number = 0;
         g_autofree char *stem = replica_stem(command->children[i]->name, &number);
         while (stem != NULL && prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN) {
-            char digits[DECIMAL_SIZE];
-            decimal_put(digits, ++number);
-            g_autofree char *next = g_strconcat(stem, digits, NULL);
+            g_autofree char *next = g_strdup_printf("%s%" G_GUINT64_FORMAT, stem, ++number);
             const struct child_record *child = state_child(state, next);
             if (child == NULL || g_hash_table_contains(prune->wanted, next) ||
                 strcmp(child->spec->supervisor, command->children[i]->supervisor) != 0) {
