@@ -108,7 +108,7 @@ START_TEST(what_means_nothing_must_be_zero)
     bytes[PEER_HELLO_SIZE - 1] = 1; /* behind the address's end */
     ck_assert_int_eq(peer_hello_decode(bytes, &read), PEER_REFUSED_PROTOCOL);
     peer_hello_encode(&hello, bytes);
-    bytes[8] = 2;
+    bytes[8] = PEER_PROTOCOL_VERSION + 1;
     ck_assert_int_eq(peer_hello_decode(bytes, &read), PEER_REFUSED_VERSION);
 }
 END_TEST

@@ -57,6 +57,7 @@ START_TEST(a_crash_is_restarted_in_the_same_step)
     ck_assert_uint_eq(status->last_exit->at, SCENARIO_WALL_MS + 20);
     ck_assert(!status->has_pid);
     expect_reason(s, "web", "being started again (exit code 1)");
+    ck_assert_str_eq(supervisor_status(s->supervisor, "web")->last_failure, "exit code 1");
     at(s, 25), started(s, "web", 4712), expect(s, "report web running");
 }
 END_TEST
