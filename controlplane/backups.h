@@ -28,4 +28,15 @@ struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplan
 void snapshot_copies_close(struct snapshot_copies *copies);
 void snapshot_copies_free(struct snapshot_copies *copies);
 
+/* ---- The files, such as brood-20261121T232808Z.snapshot. These block; any thread. */
+
+/* Finds when the newest copy was made: milliseconds since 1970; 0: there is none. False: the folder
+ * cannot be read. It is never made: where a disk is not mounted, its folder is missing. */
+bool copy_folder_newest(const char *folder, uint64_t *at_ms, GError **error);
+
+/* Removes copies until there are `keep` (1 or more), and what copies that were interrupted an hour
+ * ago or longer have left. The one of `at_ms` has just been made, and stays. Those of a later time
+ * go first, since a clock was wrong when they were made; then the oldest. */
+bool copy_folder_tidy(const char *folder, uint64_t at_ms, unsigned keep, GError **error);
+
 #endif

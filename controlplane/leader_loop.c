@@ -4,7 +4,7 @@
 #include "base/random.h"
 #include "base/trace.h"
 #include "controlplane/decide/bad_nodes.h"
-#include "controlplane/decide/era_watch.h"
+#include "controlplane/decide/leases.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"

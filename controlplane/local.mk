@@ -1,7 +1,6 @@
 # controlplane: what the leader decides (decide/, pure), libraft (consensus/), its connections (peers/).
 noinst_LIBRARIES += controlplane/libcontrolplane.a
 controlplane_libcontrolplane_a_SOURCES = \
-	controlplane/backup_files.c controlplane/backup_files.h \
 	controlplane/backups.c controlplane/backups.h \
 	controlplane/controlplane.c controlplane/controlplane.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
@@ -31,10 +30,8 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/agent_answers.c controlplane/decide/agent_answers.h \
 	controlplane/decide/bad_nodes.c controlplane/decide/bad_nodes.h \
 	controlplane/decide/bootstrap.c controlplane/decide/bootstrap.h \
-	controlplane/decide/brake.c controlplane/decide/brake.h \
 	controlplane/decide/commands.c controlplane/decide/commands.h \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \
-	controlplane/decide/era_watch.c controlplane/decide/era_watch.h \
 	controlplane/decide/leases.c controlplane/decide/leases.h \
 	controlplane/decide/membership.c controlplane/decide/membership.h \
 	controlplane/decide/name_leases.c controlplane/decide/name_leases.h \

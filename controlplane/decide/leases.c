@@ -202,3 +202,38 @@ bool leases_all_run(const struct leases *leases, uint64_t now_ms)
 {
     return now_ms < leases->first_silence_ms;
 }
+
+/* ---- the brake */
+
+#define MISSING_MIN 3
+
+bool brake_look(struct brake *brake, uint64_t now_ms, const struct brake_count *count)
+{
+    g_assert(count->missing <= count->nodes);
+    bool mass = count->missing >= MISSING_MIN && 2 * count->missing > count->nodes;
+    if (!mass) brake->spent = false;
+    if (brake->until_ms != 0) {
+        if (now_ms < brake->until_ms && count->missing > 0) return true;
+        brake->until_ms = 0;
+        brake->spent = mass;
+        return false;
+    }
+    if (!mass || count->over == 0 || brake->spent) return false;
+    brake->until_ms = now_ms + BRAKE_MS;
+    return true;
+}
+
+/* ---- the era watch */
+
+bool era_watch_look(struct era_watch *watch, const struct state *state, uint64_t now_ms)
+{
+    struct era era = state_era(state);
+    struct cluster_settings settings = state_settings(state);
+    if (!era.settling) {
+        *watch = (struct era_watch){.number = 0};
+        return false;
+    }
+    if (watch->number != era.number)
+        *watch = (struct era_watch){.number = era.number, .since_ms = now_ms};
+    return now_ms >= watch->since_ms + lease_over_ms(settings.lease_ms, settings.kill_budget_ms);
+}

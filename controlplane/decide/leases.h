@@ -8,6 +8,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_LEASES_H
 #define BROOD_CONTROLPLANE_DECIDE_LEASES_H
 
+#include "raft_fsm/era.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -69,5 +70,42 @@ void leases_tick(struct leases *leases, uint64_t now_ms);
 void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
 /* True only if every lease ran at the last leases_look, and still runs. O(1). */
 bool leases_all_run(const struct leases *leases, uint64_t now_ms);
+
+/* ---- The brake holds back moves when many nodes are lost at once.
+ *
+ * A failed switch or an isolated leader looks like the death of many nodes, and their children
+ * would all be started on the rest. So when more than half of the nodes, and at least three, are
+ * lost within one lease, nothing moves for a minute. A node that returns in time keeps its
+ * children. Silent nodes count too: leases of nodes that vanish together end up to a fifth of a
+ * lease apart, and the first must already be held. The brake is not replicated; a new leader waits
+ * out every lease again and reaches the same decision. */
+
+#define BRAKE_MS 60000
+
+/* A plain value; all zero at first. */
+struct brake {
+    uint64_t until_ms; /* moves are held until then; 0: they are not */
+    bool spent;        /* it has already held once for this outage */
+};
+
+struct brake_count {
+    size_t nodes;   /* that were alive one lease ago */
+    size_t missing; /* of these: silent, or lost since */
+    size_t over;    /* of these: whose lease has ended */
+};
+
+/* Whether moves are held at `now_ms`. */
+bool brake_look(struct brake *brake, uint64_t now_ms, const struct brake_count *count);
+
+/* ---- The era watch decides when an era that has begun with an older copy (raft_fsm/era.h) is
+ * settled: once this leader has led for longer than any lease that was granted before. */
+
+struct era_watch {
+    uint64_t number;   /* the era that settles; 0: none does */
+    uint64_t since_ms; /* since when this leader has known of it */
+};
+
+/* Call on each tick; a new leader starts with a zeroed watch. True: propose SettleEra. */
+bool era_watch_look(struct era_watch *watch, const struct state *state, uint64_t now_ms);
 
 #endif

@@ -34,7 +34,7 @@ void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
 bool reconciler_has_many_reasons(const struct reconciler *reconciler);
 
 /* What the leases say of nodes, as commands: silent, heard again, lost. While the brake holds
- * (brake.h) no node is called lost, and no child of a lost one is placed. `now_ms` is
+ * (leases.h) no node is called lost, and no child of a lost one is placed. `now_ms` is
  * CLOCK_BOOTTIME. */
 void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,
                             struct leases *leases, uint64_t now_ms, GPtrArray *commands);

@@ -50,5 +50,6 @@ tests_unit_controlplane_test_copy_folder_SOURCES = tests/unit/controlplane/test_
 tests_unit_controlplane_test_copy_folder_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/controlplane/test_snapshot_copies
 tests_unit_controlplane_test_snapshot_copies_SOURCES = tests/unit/controlplane/test_snapshot_copies.c
+tests_unit_controlplane_test_snapshot_copies_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=new_file_keep
 tests_unit_controlplane_test_snapshot_copies_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 endif

@@ -1,5 +1,5 @@
 /* What the leader does not do when most nodes are lost at once. */
-#include "controlplane/decide/brake.h"
+#include "controlplane/decide/leases.h"
 #include "tests/unit/controlplane/decisions.h"
 
 /* Looks every 100 ms from `from` until just before `to`, while the first `alive` of n1, n2, …

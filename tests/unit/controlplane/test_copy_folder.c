@@ -1,6 +1,6 @@
 /* test_copy_folder.c — which copies of the state stay, and which go. */
 #include "base/error.h"
-#include "controlplane/backup_files.h"
+#include "controlplane/backups.h"
 
 #include <check.h>
 #include <glib/gstdio.h>

@@ -1,7 +1,7 @@
-/* test_snapshot_copies.c — what is told of a disk that hangs. The folder and the control plane are
- * stand-ins. */
-#include "base/clock.h"
-#include "controlplane/backup_files.h"
+/* test_snapshot_copies.c — the status of backups while their disk hangs. The control plane is a
+ * fake. */
+#include "base/folder.h"
+#include "base/new_file.h"
 #include "controlplane/backups.h"
 #include "controlplane/controlplane.h"
 
@@ -13,35 +13,14 @@ static GMutex disk; /* held: it hangs */
 static struct copies_state told;
 static struct state *state;
 
-bool copy_folder_newest(const char *folder, uint64_t *at_ms, GError **error)
+bool __real_new_file_keep(struct new_file *file, GError **error);
+bool __wrap_new_file_keep(struct new_file *file, GError **error);
+
+bool __wrap_new_file_keep(struct new_file *file, GError **error)
 {
-    (void)folder;
-    (void)error;
-    *at_ms = clock_wall_ms();
     g_mutex_lock(&disk);
     g_mutex_unlock(&disk);
-    return true;
-}
-
-bool copy_folder_add(const char *folder, uint64_t at_ms, struct snapshot_file *copy,
-                     int64_t disk_reserve, const gint *ends, GError **error)
-{
-    (void)folder;
-    (void)at_ms;
-    (void)copy;
-    (void)disk_reserve;
-    (void)ends;
-    (void)error;
-    return true;
-}
-
-bool copy_folder_tidy(const char *folder, uint64_t at_ms, unsigned keep, GError **error)
-{
-    (void)folder;
-    (void)at_ms;
-    (void)keep;
-    (void)error;
-    return true;
+    return __real_new_file_keep(file, error);
 }
 
 void server_status_get(struct status_board *board, struct server_status *status)
@@ -64,8 +43,9 @@ const struct state *shared_state_peek(const struct shared_state *shared)
 
 START_TEST(a_disk_that_hangs_is_told_until_a_copy_is_stored)
 {
+    g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
     const struct snapshot_copies_options options = {
-        .folder = "/mnt/backup", .every_ms = 1000, .keep = 1, .version = "1"};
+        .folder = folder, .every_ms = 1000, .keep = 1, .version = "1"};
     struct controlplane plane = {0};
     uv_loop_t loop;
     state = state_new();
@@ -74,7 +54,7 @@ START_TEST(a_disk_that_hangs_is_told_until_a_copy_is_stored)
     struct snapshot_copies *copies = snapshot_copies_open(&loop, &plane, 1, &options);
     while (told.trouble[0] == '\0')
         uv_run(&loop, UV_RUN_ONCE);
-    ck_assert_ptr_nonnull(strstr(told.trouble, "'/mnt/backup' hangs"));
+    ck_assert(strstr(told.trouble, folder) != NULL && strstr(told.trouble, "' hangs") != NULL);
     g_mutex_unlock(&disk);
     while (told.trouble[0] != '\0')
         uv_run(&loop, UV_RUN_ONCE);
@@ -84,6 +64,7 @@ START_TEST(a_disk_that_hangs_is_told_until_a_copy_is_stored)
     snapshot_copies_free(copies);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     state_free(state);
+    ck_assert(folder_remove(folder, NULL));
 }
 END_TEST
 
