@@ -7,7 +7,7 @@
 #include <uv.h>
 
 /* How much longer to wait after a timeout that was due at `end_ms` (by uv_now). Normally 1 ms, to
- * read an answer that arrived in time. If the timer itself fired late, this process or the whole
+ * read a response that arrived in time. If the timer itself fired late, this process or the whole
  * machine was paused, so the peer gets its full `limit_ms` again. */
 uint64_t deadline_grace_ms(const uv_loop_t *loop, uint64_t end_ms, uint64_t limit_ms);
 

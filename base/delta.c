@@ -90,7 +90,7 @@ struct reader {
     size_t left;
 };
 
-static bool take_number(struct reader *reader, size_t max, size_t *number)
+static bool read_number(struct reader *reader, size_t max, size_t *number)
 {
     *number = 0;
     for (unsigned shift = 0; shift < 28 && reader->left > 0; shift += 7) {
@@ -109,13 +109,13 @@ GByteArray *delta_apply(const uint8_t *base, size_t base_size, const uint8_t *de
     struct reader reader = {delta, delta_size};
     while (reader.left > 0) {
         size_t size, from;
-        if (!take_number(&reader, size_max - made->len, &size) || size > reader.left) return NULL;
+        if (!read_number(&reader, size_max - made->len, &size) || size > reader.left) return NULL;
         g_byte_array_append(made, reader.next, (guint)size);
         reader.next += size;
         reader.left -= size;
         if (reader.left == 0) break;
-        if (!take_number(&reader, MIN(base_size, size_max - made->len), &size) ||
-            !take_number(&reader, base_size - size, &from))
+        if (!read_number(&reader, MIN(base_size, size_max - made->len), &size) ||
+            !read_number(&reader, base_size - size, &from))
             return NULL;
         g_byte_array_append(made, base + from, (guint)size);
     }

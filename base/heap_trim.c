@@ -2,13 +2,13 @@
 #include "base/clock.h"
 #include <malloc.h>
 
-#define LOOK_MS 400
-#define BURST_MS 20  /* of processor time between two looks */
+#define POLL_MS 400
+#define BURST_MS 20  /* of processor time between two ticks */
 #define CALM_SHARE 4 /* a burst is over when the load has fallen to this part of its peak */
 
 /* Under a steady load nothing is trimmed: the pages would be needed again at once. Another thread
  * would not spare the loop the wait, because malloc_trim holds the heap's lock. */
-static void on_look(uv_timer_t *timer)
+static void on_tick(uv_timer_t *timer)
 {
     struct heap_trim *trim = timer->data;
     uint64_t spent_ms = clock_read_ms(CLOCK_PROCESS_CPUTIME_ID) - trim->used_ms;
@@ -24,7 +24,7 @@ void heap_trim_open(struct heap_trim *trim, uv_loop_t *loop)
 {
     *trim = (struct heap_trim){.timer.data = trim};
     uv_timer_init(loop, &trim->timer);
-    uv_timer_start(&trim->timer, on_look, LOOK_MS, LOOK_MS);
+    uv_timer_start(&trim->timer, on_tick, POLL_MS, POLL_MS);
     uv_unref((uv_handle_t *)&trim->timer);
 }
 

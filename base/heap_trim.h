@@ -10,8 +10,8 @@
 /* The times are processor time of the whole process. */
 struct heap_trim {
     uv_timer_t timer;
-    uint64_t used_ms; /* until the last look */
-    uint64_t peak_ms; /* the most between two looks, since the last trim */
+    uint64_t used_ms; /* until the last tick */
+    uint64_t peak_ms; /* the most between two ticks, since the last trim */
 };
 
 void heap_trim_open(struct heap_trim *trim, uv_loop_t *loop);

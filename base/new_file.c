@@ -64,7 +64,7 @@ const char *new_file_part(const struct new_file *file)
     return file->part;
 }
 
-bool new_file_store_folder(const char *folder, GError **error)
+bool new_file_sync_folder(const char *folder, GError **error)
 {
     int descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (descriptor < 0) return fail_errno(error, "open", folder);
@@ -80,7 +80,7 @@ bool new_file_keep(struct new_file *file, GError **error)
     if (kept && rename(file->part, file->path) != 0) kept = fail_errno(error, "make", file->path);
     if (kept) g_clear_pointer(&file->part, g_free); /* there is nothing to remove any more */
     new_file_drop(file);
-    return kept && new_file_store_folder(folder, error);
+    return kept && new_file_sync_folder(folder, error);
 }
 
 void new_file_drop(struct new_file *file)

@@ -11,7 +11,7 @@ struct new_file;
 /* Creates the temporary file with mode 0600. NULL if the folder is missing or not writable. */
 struct new_file *new_file_open(const char *path, GError **error);
 bool new_file_write(struct new_file *file, const void *bytes, size_t size, GError **error);
-/* What has been written, to look at it before it is kept; the caller unmaps it. */
+/* What has been written, to inspect it before it is kept; the caller unmaps it. */
 GMappedFile *new_file_map(struct new_file *file, GError **error);
 /* The temporary file's path; borrowed. */
 const char *new_file_part(const struct new_file *file);
@@ -29,6 +29,6 @@ bool new_file_replace(const char *path, const void *bytes, size_t size, GError *
 /* Single steps, for callers that manage their own files. */
 bool new_file_write_all(int descriptor, const void *bytes, size_t size); /* false: see errno */
 /* fsync of a folder: makes its new, renamed and removed entries durable. */
-bool new_file_store_folder(const char *folder, GError **error);
+bool new_file_sync_folder(const char *folder, GError **error);
 
 #endif

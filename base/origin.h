@@ -1,4 +1,4 @@
-/* origin.h — tells the requests that a foreign web page makes a browser send. Pure.
+/* origin.h — recognises the requests that a foreign web page makes a browser send. Pure.
  * Arguments are the values of headers; NULL: not sent. */
 #ifndef BROOD_BASE_ORIGIN_H
 #define BROOD_BASE_ORIGIN_H

@@ -14,11 +14,11 @@ enum trace_topic { TRACE_SERVER, TRACE_LEASE, TRACE_CHILD, TRACE_TOPICS };
 #define TRACE_LINE_SIZE 248 /* a longer line is cut */
 
 /* Adds the line "SECONDS-SINCE-1970 TOPIC TEXT". Only names, states and numbers belong there: no
- * command, no environment, nothing that a child has said. Keeps errno. */
+ * command, no environment, nothing that a child has written. Keeps errno. */
 void trace_note(enum trace_topic topic, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Takes one line with its newline. False: it wants no more. */
+/* Receives one line with its newline. False: it wants no more. */
 typedef bool trace_sink(const char *line, size_t size, void *data);
 /* Topic by topic, oldest first. Skips a line that is overwritten meanwhile. Async-signal-safe. */
 void trace_read(trace_sink *sink, void *data);

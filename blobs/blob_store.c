@@ -224,8 +224,8 @@ static struct file *commit_claimed(struct blob_store *store, const char *temp_pa
     g_autofree char *path = blob_store_path(store, sum);
     g_autofree char *data_dir = g_path_get_dirname(store->folder);
     bool committed = (rename(temp_path, path) == 0 || fail_errno(error, "make", path)) &&
-                     new_file_store_folder(store->folder, error) &&
-                     new_file_store_folder(data_dir, error);
+                     new_file_sync_folder(store->folder, error) &&
+                     new_file_sync_folder(data_dir, error);
     if (!committed) return NULL;
     struct file *file = record_file(store, sum, size);
     file->scrub_ms = clock_boot_ms() + SCRUB_MS;

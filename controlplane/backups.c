@@ -19,17 +19,17 @@
 #define SUFFIX ".snapshot"
 #define PIECE_BYTES ((size_t)1024 * 1024)
 #define LEFT_BEHIND_S 3600
-#define LOOK_MS 500
+#define POLL_MS 500
 #define RETRY_MS 60000 /* after one could not be stored */
-#define SLOW_MS 60000  /* a disk that takes longer is trouble itself */
+#define SLOW_MS 60000  /* a disk that takes longer counts as an error */
 
-/* It may outlive its snapshot_copies. */
+/* It may outlive its owner. */
 struct job {
-    struct snapshot_copies *owner;
-    gint ends; /* atomic */
-    struct snapshot_copies_options options;
+    struct backups *owner;
+    gint cancelled; /* atomic */
+    struct backup_options options;
     char *folder;
-    bool copies;                /* else it only looks for the newest one */
+    bool stores;                /* else it only finds the newest one */
     struct snapshot_file *copy; /* the thread frees it: as many records as there are children */
     uint64_t at_ms;
     /* Once it is over: */
@@ -37,17 +37,17 @@ struct job {
     GError *error;
 };
 
-struct snapshot_copies {
+struct backups {
     struct controlplane *plane;
     uint64_t server_id;
-    struct snapshot_copies_options options;
+    struct backup_options options;
     uv_timer_t timer;
     struct job_pool *pool;
     struct job *job;               /* that is under way; or NULL */
     uint64_t job_since_ms;         /* by the loop's clock */
-    bool looked;                   /* since it leads: newest_ms is known */
+    bool listed;                   /* since it leads: newest_ms is known */
     uint64_t newest_ms, failed_ms; /* since 1970; 0: none, it has not */
-    struct copies_state published;
+    struct backup_status published;
 };
 
 /* ------------------------------------------------------------------ the files */
@@ -81,7 +81,7 @@ static GPtrArray *list(const char *folder, GError **error)
     return names;
 }
 
-bool copy_folder_newest(const char *folder, uint64_t *at_ms, GError **error)
+bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error)
 {
     g_autoptr(GPtrArray) names = list(folder, error);
     if (names == NULL) return false;
@@ -105,7 +105,7 @@ static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
 /* Stores a copy of `at_ms`, and leaves at least as much free as disk_reserve_bytes says. Stops when
  * `*ends` is set (atomically), as if it had failed. */
 static bool add_file(const char *folder, uint64_t at_ms, struct snapshot_file *copy,
-                     int64_t disk_reserve, const gint *ends, GError **error)
+                     int64_t disk_reserve, const gint *cancelled, GError **error)
 {
     g_autofree char *name = name_of(at_ms);
     g_autofree char *path = g_build_filename(folder, name, NULL);
@@ -117,7 +117,7 @@ static bool add_file(const char *folder, uint64_t at_ms, struct snapshot_file *c
         more = snapshot_file_write(copy, piece, PIECE_BYTES);
         good = check_room(folder, disk_reserve, error) &&
                new_file_write(file, piece->data, piece->len, error);
-        if (good && g_atomic_int_get(ends)) {
+        if (good && g_atomic_int_get(cancelled)) {
             error_set(error, ERROR_FAILED, "the server ends");
             good = false;
         }
@@ -141,7 +141,7 @@ static void remove_left_behind(const char *folder)
     }
 }
 
-bool copy_folder_tidy(const char *folder, uint64_t at_ms, unsigned keep, GError **error)
+bool backups_prune(const char *folder, uint64_t at_ms, unsigned keep, GError **error)
 {
     g_autofree char *newest = name_of(at_ms);
     g_autoptr(GPtrArray) names = list(folder, error);
@@ -162,61 +162,61 @@ bool copy_folder_tidy(const char *folder, uint64_t at_ms, unsigned keep, GError 
 static void job_run(void *data)
 {
     struct job *job = data;
-    bool good = copy_folder_newest(job->folder, &job->newest_ms, &job->error);
-    if (good && job->copies) {
-        good = add_file(job->folder, job->at_ms, job->copy, job->options.disk_reserve, &job->ends,
-                        &job->error);
+    bool good = backups_find_newest(job->folder, &job->newest_ms, &job->error);
+    if (good && job->stores) {
+        good = add_file(job->folder, job->at_ms, job->copy, job->options.disk_reserve,
+                        &job->cancelled, &job->error);
         if (good) job->newest_ms = job->at_ms;
         /* Only now: the older ones are all there is until a new one is whole. */
-        good = good && copy_folder_tidy(job->folder, job->at_ms, job->options.keep, &job->error);
+        good = good && backups_prune(job->folder, job->at_ms, job->options.keep, &job->error);
     }
     g_clear_pointer(&job->copy, snapshot_file_free);
 }
 
 static void on_job_done(void *data, bool abandoned);
 
-static void job_start(struct snapshot_copies *copies, struct snapshot_file *copy)
+static void job_start(struct backups *backups, struct snapshot_file *copy)
 {
     struct job *job = g_new0(struct job, 1);
-    job->owner = copies;
-    job->options = copies->options;
-    job->folder = g_strdup(copies->options.folder);
+    job->owner = backups;
+    job->options = backups->options;
+    job->folder = g_strdup(backups->options.folder);
     job->copy = copy;
-    job->copies = copy != NULL;
+    job->stores = copy != NULL;
     job->at_ms = clock_wall_ms();
-    copies->job = job;
-    copies->job_since_ms = uv_now(copies->timer.loop);
-    job_pool_submit(copies->pool, job_run, on_job_done, job);
+    backups->job = job;
+    backups->job_since_ms = uv_now(backups->timer.loop);
+    job_pool_submit(backups->pool, job_run, on_job_done, job);
 }
 
 /* ------------------------------------------------------------------ the loop */
 
-static void publish(struct snapshot_copies *copies, const char *trouble)
+static void publish(struct backups *backups, const char *error)
 {
-    struct copies_state *published = &copies->published;
-    if (trouble[0] != '\0' && g_strcmp0(published->trouble, trouble) != 0)
-        g_warning("no copy of the state could be kept, which is tried again: %s", trouble);
-    else if (trouble[0] == '\0' && published->trouble[0] != '\0')
-        g_message("copies of the state are kept again in '%s'", copies->options.folder);
-    g_strlcpy(published->trouble, trouble, sizeof published->trouble);
-    published->newest_ms = copies->looked ? copies->newest_ms : 0;
-    server_status_set_copies(copies->plane->status, published);
+    struct backup_status *published = &backups->published;
+    if (error[0] != '\0' && g_strcmp0(published->error, error) != 0)
+        g_warning("no copy of the state could be kept, which is tried again: %s", error);
+    else if (error[0] == '\0' && published->error[0] != '\0')
+        g_message("copies of the state are kept again in '%s'", backups->options.folder);
+    g_strlcpy(published->error, error, sizeof published->error);
+    published->newest_ms = backups->listed ? backups->newest_ms : 0;
+    server_status_set_backups(backups->plane->status, published);
 }
 
-static void job_finish(struct snapshot_copies *copies)
+static void job_finish(struct backups *backups)
 {
-    struct job *job = copies->job;
-    copies->job = NULL;
+    struct job *job = backups->job;
+    backups->job = NULL;
     if (job->error == NULL) {
-        copies->looked = true;
-        copies->failed_ms = 0;
+        backups->listed = true;
+        backups->failed_ms = 0;
     } else {
-        copies->failed_ms = clock_wall_ms();
+        backups->failed_ms = clock_wall_ms();
     }
-    copies->newest_ms = job->newest_ms;
+    backups->newest_ms = job->newest_ms;
     /* Listing the folder does not clear a failure: only a stored copy does. */
-    if (job->error != NULL || job->copies || copies->published.trouble[0] == '\0')
-        publish(copies, job->error != NULL ? job->error->message : "");
+    if (job->error != NULL || job->stores || backups->published.error[0] == '\0')
+        publish(backups, job->error != NULL ? job->error->message : "");
 }
 
 /* Also when the clock has been put back before that moment. */
@@ -226,47 +226,47 @@ static bool is_over(uint64_t since_ms, uint64_t wait_ms)
 }
 
 /* The job goes on: nothing can end a thread that waits for a disk. */
-static void publish_if_slow(struct snapshot_copies *copies)
+static void publish_if_slow(struct backups *backups)
 {
-    uint64_t limit_ms = MIN(SLOW_MS, copies->options.every_ms);
-    char trouble[sizeof copies->published.trouble];
-    if (uv_now(copies->timer.loop) - copies->job_since_ms < limit_ms) return;
-    g_snprintf(trouble, sizeof trouble, "the disk of '%s' hangs, or takes longer than %g s",
-               copies->options.folder, (double)limit_ms / 1000);
-    publish(copies, trouble);
+    uint64_t limit_ms = MIN(SLOW_MS, backups->options.every_ms);
+    char error[sizeof backups->published.error];
+    if (uv_now(backups->timer.loop) - backups->job_since_ms < limit_ms) return;
+    g_snprintf(error, sizeof error, "the disk of '%s' hangs, or takes longer than %g s",
+               backups->options.folder, (double)limit_ms / 1000);
+    publish(backups, error);
 }
 
-static struct snapshot_file *take(const struct snapshot_copies *copies)
+static struct snapshot_file *new_snapshot(const struct backups *backups)
 {
-    struct snapshot_origin origin = {.version = copies->options.version,
-                                     .server_id = copies->server_id,
+    struct snapshot_origin origin = {.version = backups->options.version,
+                                     .server_id = backups->server_id,
                                      .at_ms = clock_wall_ms()};
-    return snapshot_file_new(snapshot_take(shared_state_peek(copies->plane->state)), &origin);
+    return snapshot_file_new(snapshot_take(shared_state_peek(backups->plane->state)), &origin);
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_tick(uv_timer_t *timer)
 {
-    struct snapshot_copies *copies = timer->data;
+    struct backups *backups = timer->data;
     struct server_status status;
-    server_status_get(copies->plane->status, &status);
+    server_status_get(backups->plane->status, &status);
     if (!status.leads) { /* another server may add copies to this folder */
-        copies->looked = false;
-        copies->failed_ms = 0;
-        if (copies->published.trouble[0] != '\0' || copies->published.newest_ms != 0)
-            publish(copies, "");
+        backups->listed = false;
+        backups->failed_ms = 0;
+        if (backups->published.error[0] != '\0' || backups->published.newest_ms != 0)
+            publish(backups, "");
         return;
     }
-    if (copies->job != NULL) {
-        publish_if_slow(copies);
+    if (backups->job != NULL) {
+        publish_if_slow(backups);
         return;
     }
-    uint64_t retry_ms = MIN(RETRY_MS, copies->options.every_ms);
-    if (copies->failed_ms != 0 && !is_over(copies->failed_ms, retry_ms)) return;
-    if (!copies->looked) {
-        job_start(copies, NULL);
-    } else if (copies->published.trouble[0] != '\0' ||
-               is_over(copies->newest_ms, copies->options.every_ms)) {
-        job_start(copies, take(copies));
+    uint64_t retry_ms = MIN(RETRY_MS, backups->options.every_ms);
+    if (backups->failed_ms != 0 && !is_over(backups->failed_ms, retry_ms)) return;
+    if (!backups->listed) {
+        job_start(backups, NULL);
+    } else if (backups->published.error[0] != '\0' ||
+               is_over(backups->newest_ms, backups->options.every_ms)) {
+        job_start(backups, new_snapshot(backups));
     }
 }
 
@@ -275,39 +275,38 @@ static void on_job_done(void *data, bool abandoned)
     struct job *job = data;
     if (!abandoned) {
         job_finish(job->owner);
-        on_look(&job->owner->timer);
+        on_tick(&job->owner->timer);
     }
     g_clear_error(&job->error);
     g_free(job->folder);
     g_free(job);
 }
 
-struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
-                                             uint64_t server_id,
-                                             const struct snapshot_copies_options *options)
+struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64_t server_id,
+                             const struct backup_options *options)
 {
     if (options->folder == NULL) return NULL;
     g_assert(options->keep > 0 && options->every_ms > 0);
-    struct snapshot_copies *copies = g_new0(struct snapshot_copies, 1);
-    copies->plane = plane;
-    copies->server_id = server_id;
-    copies->options = *options;
-    copies->pool = job_pool_open(loop, 1);
-    uv_timer_init(loop, &copies->timer);
-    copies->timer.data = copies;
-    uv_timer_start(&copies->timer, on_look, LOOK_MS, LOOK_MS);
-    return copies;
+    struct backups *backups = g_new0(struct backups, 1);
+    backups->plane = plane;
+    backups->server_id = server_id;
+    backups->options = *options;
+    backups->pool = job_pool_open(loop, 1);
+    uv_timer_init(loop, &backups->timer);
+    backups->timer.data = backups;
+    uv_timer_start(&backups->timer, on_tick, POLL_MS, POLL_MS);
+    return backups;
 }
 
-void snapshot_copies_close(struct snapshot_copies *copies)
+void backups_close(struct backups *backups)
 {
-    if (copies == NULL) return;
-    if (copies->job != NULL) g_atomic_int_set(&copies->job->ends, 1);
-    job_pool_close(copies->pool);
-    uv_close((uv_handle_t *)&copies->timer, NULL);
+    if (backups == NULL) return;
+    if (backups->job != NULL) g_atomic_int_set(&backups->job->cancelled, 1);
+    job_pool_close(backups->pool);
+    uv_close((uv_handle_t *)&backups->timer, NULL);
 }
 
-void snapshot_copies_free(struct snapshot_copies *copies)
+void backups_free(struct backups *backups)
 {
-    g_free(copies);
+    g_free(backups);
 }

@@ -1,4 +1,4 @@
-/* backups.h — while this server leads, it keeps copies of the state in a folder: a new one
+/* backups.h — while this server leads, it keeps backups of the state in a folder: a new one
  * every so often, and the oldest goes once a new one is stored whole.
  *
  * The leader alone has all that was acknowledged. So all servers may be given one folder on a disk
@@ -11,7 +11,7 @@
 #include "controlplane/controlplane.h"
 #include <uv.h>
 
-struct snapshot_copies_options {
+struct backup_options {
     const char *folder; /* must be there: it is never made; NULL: none */
     uint64_t every_ms;
     unsigned keep;
@@ -19,24 +19,23 @@ struct snapshot_copies_options {
     const char *version;  /* of brood; must stay for good */
 };
 
-struct snapshot_copies;
+struct backups;
 /* NULL without a folder. */
-struct snapshot_copies *snapshot_copies_open(uv_loop_t *loop, struct controlplane *plane,
-                                             uint64_t server_id,
-                                             const struct snapshot_copies_options *options);
-/* Once the loop has closed its handles, call snapshot_copies_free. Accepts NULL. */
-void snapshot_copies_close(struct snapshot_copies *copies);
-void snapshot_copies_free(struct snapshot_copies *copies);
+struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64_t server_id,
+                             const struct backup_options *options);
+/* Once the loop has closed its handles, call backups_free. Accepts NULL. */
+void backups_close(struct backups *copies);
+void backups_free(struct backups *copies);
 
 /* ---- The files, such as brood-20261121T232808Z.snapshot. These block; any thread. */
 
 /* Finds when the newest copy was made: milliseconds since 1970; 0: there is none. False: the folder
  * cannot be read. It is never made: where a disk is not mounted, its folder is missing. */
-bool copy_folder_newest(const char *folder, uint64_t *at_ms, GError **error);
+bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error);
 
 /* Removes copies until there are `keep` (1 or more), and what copies that were interrupted an hour
  * ago or longer have left. The one of `at_ms` has just been made, and stays. Those of a later time
  * go first, since a clock was wrong when they were made; then the oldest. */
-bool copy_folder_tidy(const char *folder, uint64_t at_ms, unsigned keep, GError **error);
+bool backups_prune(const char *folder, uint64_t at_ms, unsigned keep, GError **error);
 
 #endif

@@ -64,7 +64,7 @@ static void on_turn(uv_prepare_t *turn)
     leader_loop_turn(plane->leader);
     loop_watch_begin(watch, LOOP_PROPOSING);
     proposals_flush(plane->proposals);
-    loop_watch_begin(watch, LOOP_ANSWERING);
+    loop_watch_begin(watch, LOOP_RESPONDING);
     if (plane->changed) {
         plane->changed = false;
         struct server_status status;

@@ -39,7 +39,7 @@ struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplan
  * those of raft_node_open. */
 struct raft_node *controlplane_start(struct controlplane *plane,
                                      const struct raft_node_options *options, GError **error);
-/* Answers all operations. controlplane_free follows once the loop has closed the handles. */
+/* Completes all operations. controlplane_free follows once the loop has closed the handles. */
 void controlplane_close(struct controlplane *plane);
 void controlplane_free(struct controlplane *plane);
 

@@ -4,7 +4,7 @@
 #include <glib.h>
 #include <sys/statvfs.h>
 
-#define LOOK_MS 200
+#define POLL_MS 200
 #define MIB (1024.0 * 1024.0)
 
 struct disk_watch {
@@ -15,14 +15,14 @@ struct disk_watch {
     uv_loop_t *loop;
     uv_timer_t timer;
     uv_work_t work;
-    bool looking, closing;
+    bool measuring, closing;
     struct disk_state state;
     /* Written by the thread of the pool. */
     bool known;
     uint64_t free_bytes, total_bytes, snapshot_bytes;
 };
 
-static void look(uv_work_t *work)
+static void measure(uv_work_t *work)
 {
     struct disk_watch *watch = work->data;
     struct statvfs disk;
@@ -47,7 +47,7 @@ static void log_level(const struct disk_state *state, enum disk_level before)
 }
 
 /* If statvfs failed, the level stays as it was. */
-static void judge(struct disk_watch *watch)
+static void update_level(struct disk_watch *watch)
 {
     enum disk_level before = watch->state.level;
     if (!watch->known) return;
@@ -59,18 +59,18 @@ static void judge(struct disk_watch *watch)
     watch->seen(watch->data, &watch->state);
 }
 
-static void looked(uv_work_t *work, int status)
+static void on_measured(uv_work_t *work, int status)
 {
     struct disk_watch *watch = work->data;
-    watch->looking = false;
-    if (status == 0 && !watch->closing) judge(watch);
+    watch->measuring = false;
+    if (status == 0 && !watch->closing) update_level(watch);
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_tick(uv_timer_t *timer)
 {
     struct disk_watch *watch = timer->data;
-    if (watch->looking) return; /* a disk that hangs is not asked again */
-    watch->looking = uv_queue_work(watch->loop, &watch->work, look, looked) == 0;
+    if (watch->measuring) return; /* a disk that hangs is not queried again */
+    watch->measuring = uv_queue_work(watch->loop, &watch->work, measure, on_measured) == 0;
 }
 
 struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_t reserve,
@@ -86,9 +86,9 @@ struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_
     watch->work.data = watch;
     uv_timer_init(loop, &watch->timer);
     watch->timer.data = watch;
-    look(&watch->work);
-    judge(watch);
-    uv_timer_start(&watch->timer, on_look, LOOK_MS, LOOK_MS);
+    measure(&watch->work);
+    update_level(watch);
+    uv_timer_start(&watch->timer, on_tick, POLL_MS, POLL_MS);
     return watch;
 }
 

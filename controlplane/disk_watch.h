@@ -1,4 +1,4 @@
-/* disk_watch.h — looks at the disk of a data directory, a few times a second, in a thread of
+/* disk_watch.h — measures the disk of a data directory, a few times a second, in a thread of
  * libuv's pool. Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_DISK_WATCH_H
 #define BROOD_CONTROLPLANE_DISK_WATCH_H
@@ -12,8 +12,8 @@ struct disk_state {
 };
 
 struct disk_watch;
-/* `reserve`: see disk_reserve_bytes. Looks once before it returns, and then calls
- * `seen(data, state)` after each look, from the loop. */
+/* `reserve`: see disk_reserve_bytes. Measures once before it returns, and then calls
+ * `seen(data, state)` after each measurement, from the loop. */
 struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_t reserve,
                                    void (*seen)(void *data, const struct disk_state *state),
                                    void *data);

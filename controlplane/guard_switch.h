@@ -21,8 +21,8 @@ enum raft_guard_hazard {
     RAFT_GUARD_H4,  /* nothing is committed while writes keep coming */
     RAFT_GUARD_H5,  /* a failed installation of a snapshot is acknowledged later */
     RAFT_GUARD_H6,  /* closing a leader with several writes pending crashes */
-    RAFT_GUARD_H7,  /* a write that ends after an election is told to the wrong leader */
-    RAFT_GUARD_H8,  /* a peer that takes nothing fills the leader's memory */
+    RAFT_GUARD_H7,  /* a write that ends after an election is reported to the wrong leader */
+    RAFT_GUARD_H8,  /* a peer that accepts nothing fills the leader's memory */
     RAFT_GUARD_H9,  /* whoever connects crashes a server, or moves its term */
     RAFT_GUARD_H10, /* a configuration that nobody committed lives on */
     RAFT_GUARD_H11, /* the deletion of entries is forgotten while a snapshot is written */

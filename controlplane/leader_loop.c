@@ -12,9 +12,9 @@
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 
-#define LOOK_MS 100       /* between two looks at the leases */
-#define ROUND_MS 10       /* of decisions in one turn: elections and renewals wait behind them */
-#define JUDGE_MAX_MS 1000 /* between two searches for bad nodes */
+#define POLL_MS 100          /* between two ticks */
+#define ROUND_MS 10          /* of decisions in one turn: elections and renewals wait behind them */
+#define EVALUATE_MAX_MS 1000 /* between two searches for bad nodes */
 #define KILL_BUDGET_MS 500
 
 struct leader_loop {
@@ -30,16 +30,16 @@ struct leader_loop {
     struct rollout_timers *rollouts;
     struct era_watch era;
     Brood__PutCluster *new_cluster; /* all but its id */
-    uv_timer_t look;
+    uv_timer_t timer;
     bool leads;
     uint64_t term;           /* in which it leads */
     uint64_t event_position; /* of the next event to read */
-    bool refused;            /* the queue takes nothing: no round before the next look */
+    bool refused;            /* the queue accepts nothing: no round before the next tick */
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight;
-    uint64_t wall_ms;       /* at the last look */
-    uint64_t judged_ms;     /* the last search for bad nodes */
+    uint64_t wall_ms;       /* at the last tick */
+    uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t held_until_ms; /* moves, as last published */
 };
 
@@ -64,12 +64,12 @@ static void on_done(struct operation *operation)
         if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
     }
     /* The state machine may have refused a decision as stale. */
-    if (loop->leads) reconciler_look_again(loop->reconciler, proposal->command);
+    if (loop->leads) reconciler_requeue(loop->reconciler, proposal->command);
     message_free(proposal->command);
     apply_result_clear(&operation->result);
 }
 
-/* Takes the command over. */
+/* Takes ownership of the command. */
 static void propose(struct leader_loop *loop, Brood__Command *command, unsigned *counter)
 {
     struct proposal *proposal = g_new0(struct proposal, 1);
@@ -97,7 +97,7 @@ static void propose_membership(void *loop, Brood__Command *command)
 static void name_cluster(struct leader_loop *loop)
 {
     char *id = random_id_new(NULL);
-    if (id == NULL) return; /* until the next look */
+    if (id == NULL) return; /* until the next tick */
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&loop->new_cluster->base);
@@ -143,10 +143,10 @@ int64_t leader_loop_lease_remaining_ms(const struct leader_loop *loop, const cha
     return end_ms > now_ms ? (int64_t)(end_ms - now_ms) : 0;
 }
 
-const struct agent_trouble *leader_loop_agent_trouble(const struct leader_loop *loop,
-                                                      const struct node_record *node)
+const struct agent_stall *leader_loop_agent_stall(const struct leader_loop *loop,
+                                                  const struct node_record *node)
 {
-    return leases_trouble(loop->leases, node->name, node->session);
+    return leases_stall(loop->leases, node->name, node->session);
 }
 
 bool leader_loop_may_have_heard(const struct leader_loop *loop, const struct node_record *node,
@@ -170,7 +170,7 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *renewal)
     shared_state_lock(loop->state);
     leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
     bool renewed = leases_renew(loop->leases, node->name, node->session, clock_boot_ms());
-    leases_note_trouble(loop->leases, node->name, node->session, &renewal->trouble);
+    leases_note_stall(loop->leases, node->name, node->session, &renewal->stall);
     shared_state_unlock(loop->state);
     if (!renewed) {
         trace_note(TRACE_LEASE, "%s refused: too late", node->name);
@@ -206,7 +206,7 @@ static void hold_off(struct leader_loop *loop)
 
 /* ---- leadership */
 
-static void take_lead(struct leader_loop *loop)
+static void become_leader(struct leader_loop *loop)
 {
     const struct state *state = shared_state_peek(loop->state);
     g_message("this server leads");
@@ -247,7 +247,7 @@ void leader_loop_follow_role(struct leader_loop *loop, struct raft_node *node)
         leader_loop_step_down(loop);
         proposals_drop_writes(loop->proposals);
     }
-    if (!loop->leads) take_lead(loop);
+    if (!loop->leads) become_leader(loop);
 }
 
 bool leader_loop_leads(const struct leader_loop *loop)
@@ -272,8 +272,8 @@ static void on_event(struct leader_loop *loop, const struct event *event)
     if (is_gone(node)) {
         leases_forget(loop->leases, event->name);
     } else if (node->session == event->index) {
-        /* A registration is a sign of life, and it was answered after it was committed: it counts
-         * as a grant. */
+        /* A registration is a sign of life, and its response was sent after it was committed: it
+         * counts as a grant. */
         leases_grant(loop->leases, node->name, node->session, clock_boot_ms());
     }
     shared_state_unlock(loop->state);
@@ -284,7 +284,7 @@ static void read_events(struct leader_loop *loop)
     const struct state *state = shared_state_peek(loop->state);
     const struct events *events = state_events(state);
     if (loop->event_position < events_first_position(events)) {
-        /* More came at once than the ring holds. Without a look at the whole state, a missed child
+        /* More came at once than the ring holds. Without a scan of the whole state, a missed child
          * would never be started, and a missed node never be called lost. */
         loop->event_position = events_first_position(events);
         loop->rebuild = true;
@@ -328,7 +328,7 @@ static void run_round(struct leader_loop *loop)
 static void propose_reasons(struct leader_loop *loop)
 {
     GPtrArray *commands = g_ptr_array_new();
-    reconciler_take_reasons(loop->reconciler, commands);
+    reconciler_flush_reasons(loop->reconciler, commands);
     propose_all(loop, commands, &loop->in_flight);
 }
 
@@ -342,7 +342,7 @@ void leader_loop_turn(struct leader_loop *loop)
     if (is_idle && reconciler_has_many_reasons(loop->reconciler)) propose_reasons(loop);
 }
 
-/* ---- every LOOK_MS */
+/* ---- every POLL_MS */
 
 static void publish_hold(struct leader_loop *loop, uint64_t until_ms)
 {
@@ -353,39 +353,38 @@ static void publish_hold(struct leader_loop *loop, uint64_t until_ms)
     server_status_set_moves_held(loop->status, until_ms);
 }
 
-static void look_at_names_and_balance(struct leader_loop *loop, const struct state *state)
+static void tick_names_and_balance(struct leader_loop *loop, const struct state *state)
 {
     if (loop->names_in_flight == 0) {
         GPtrArray *commands = g_ptr_array_new();
-        name_leases_look(loop->names, state, clock_boot_ms(), commands);
+        name_leases_tick(loop->names, state, clock_boot_ms(), commands);
         propose_all(loop, commands, &loop->names_in_flight);
     }
     if (loop->moves_in_flight == 0 && reconciler_held_until_ms(loop->reconciler) == 0) {
         GPtrArray *commands = g_ptr_array_new();
-        rebalance_look(loop->rebalance, state, clock_boot_ms(), commands);
+        rebalance_tick(loop->rebalance, state, clock_boot_ms(), commands);
         propose_all(loop, commands, &loop->moves_in_flight);
     }
 }
 
-static void look_at_rollouts(struct leader_loop *loop, const struct state *state)
+static void tick_rollouts(struct leader_loop *loop, const struct state *state)
 {
     if (loop->rollouts_in_flight > 0) return;
     GPtrArray *commands = g_ptr_array_new();
-    rollout_timers_look(loop->rollouts, state, clock_boot_ms(), commands);
+    rollout_timers_tick(loop->rollouts, state, clock_boot_ms(), commands);
     propose_all(loop, commands, &loop->rollouts_in_flight);
 }
 
 /* It visits every node, so each node adds a millisecond to the time between two searches. */
-static void look_for_bad_nodes(struct leader_loop *loop, const struct state *state,
-                               GPtrArray *commands)
+static void find_bad_nodes(struct leader_loop *loop, const struct state *state, GPtrArray *commands)
 {
     uint64_t now_ms = clock_boot_ms();
-    if (now_ms < loop->judged_ms + MIN(state_node_count(state), JUDGE_MAX_MS)) return;
-    loop->judged_ms = now_ms;
-    bad_nodes_judge(state, loop->leases, clock_wall_ms(), commands);
+    if (now_ms < loop->evaluated_ms + MIN(state_node_count(state), EVALUATE_MAX_MS)) return;
+    loop->evaluated_ms = now_ms;
+    bad_nodes_evaluate(state, loop->leases, clock_wall_ms(), commands);
 }
 
-static void on_look(uv_timer_t *timer)
+static void on_tick(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
     loop->refused = false;
@@ -395,23 +394,23 @@ static void on_look(uv_timer_t *timer)
         if (loop->in_flight == 0) name_cluster(loop);
         return;
     }
-    membership_loop_look(loop->membership, loop->node);
+    membership_loop_tick(loop->membership, loop->node);
     shared_state_lock(loop->state);
     leases_tick(loop->leases, clock_boot_ms());
     shared_state_unlock(loop->state);
-    bool settled = era_watch_look(&loop->era, state, clock_boot_ms());
+    bool settled = era_watch_tick(&loop->era, state, clock_boot_ms());
     if (loop->nodes_in_flight == 0) {
         if (settled) settle_era(loop);
         GPtrArray *commands = g_ptr_array_new();
         shared_state_lock(loop->state);
         reconciler_watch_nodes(loop->reconciler, state, loop->leases, clock_boot_ms(), commands);
         shared_state_unlock(loop->state);
-        look_for_bad_nodes(loop, state, commands);
+        find_bad_nodes(loop, state, commands);
         publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }
-    look_at_names_and_balance(loop, state);
-    look_at_rollouts(loop, state);
+    tick_names_and_balance(loop, state);
+    tick_rollouts(loop, state);
     uint64_t now_ms = clock_wall_ms();
     /* When the clock was set back, what waits for a time is decided again. */
     if (now_ms + 1000 < loop->wall_ms) loop->rebuild = true;
@@ -435,8 +434,8 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
     loop->names = name_leases_new();
     loop->rebalance = rebalance_new();
     loop->rollouts = rollout_timers_new();
-    uv_timer_init(uv, &loop->look);
-    loop->look.data = loop;
+    uv_timer_init(uv, &loop->timer);
+    loop->timer.data = loop;
     return loop;
 }
 
@@ -457,13 +456,13 @@ void leader_loop_start(struct leader_loop *loop, int64_t lease_ms,
         put->servers[i]->raft = g_strdup(members[i].raft);
         put->servers[i]->http = g_strdup(members[i].http);
     }
-    uv_timer_start(&loop->look, on_look, LOOK_MS / 5, LOOK_MS);
+    uv_timer_start(&loop->timer, on_tick, POLL_MS / 5, POLL_MS);
 }
 
 void leader_loop_close(struct leader_loop *loop)
 {
     loop->leads = false;
-    uv_close((uv_handle_t *)&loop->look, NULL);
+    uv_close((uv_handle_t *)&loop->timer, NULL);
 }
 
 void leader_loop_free(struct leader_loop *loop)

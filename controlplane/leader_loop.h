@@ -16,9 +16,9 @@ const struct leases *leader_loop_leases(const struct leader_loop *loop);
 /* How long a node's lease still runs, as the leader counts it; -1: it is not known here. */
 int64_t leader_loop_lease_remaining_ms(const struct leader_loop *loop, const char *node,
                                        uint64_t session);
-/* As leases_trouble. */
-const struct agent_trouble *leader_loop_agent_trouble(const struct leader_loop *loop,
-                                                      const struct node_record *node);
+/* As leases_stall. */
+const struct agent_stall *leader_loop_agent_stall(const struct leader_loop *loop,
+                                                  const struct node_record *node);
 /* As leases_may_have_heard. Also true of a live node that has no lease yet, after an election. */
 bool leader_loop_may_have_heard(const struct leader_loop *loop, const struct node_record *node,
                                 int64_t within_ms);
@@ -38,7 +38,7 @@ bool leader_loop_leads(const struct leader_loop *loop);
 void leader_loop_turn(struct leader_loop *loop);
 /* A snapshot has replaced the state. */
 void leader_loop_restored(struct leader_loop *loop);
-/* Grants or refuses a renewal that has passed its barrier: fills in its answer or its fault. */
+/* Grants or refuses a renewal that has passed its barrier: fills in its response or its fault. */
 void leader_loop_renew(struct leader_loop *loop, struct operation *renewal);
 /* leader_loop_free follows once the loop has closed the timer. */
 void leader_loop_close(struct leader_loop *loop);

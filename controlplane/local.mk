@@ -27,7 +27,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_node_snapshot.c \
 	controlplane/consensus/raft_recovery.c controlplane/consensus/raft_recovery.h \
 	controlplane/consensus/raft_segment.c controlplane/consensus/raft_segment.h \
-	controlplane/decide/agent_answers.c controlplane/decide/agent_answers.h \
+	controlplane/decide/agent_responses.c controlplane/decide/agent_responses.h \
 	controlplane/decide/bad_nodes.c controlplane/decide/bad_nodes.h \
 	controlplane/decide/bootstrap.c controlplane/decide/bootstrap.h \
 	controlplane/decide/commands.c controlplane/decide/commands.h \

@@ -33,7 +33,7 @@ static const char *const names[LOOP_WORKS] = {
     [LOOP_OTHER] = "the log, the network and timers",
     [LOOP_WAITING] = "waiting for readers of the state",
     [LOOP_APPLYING] = "applying entries",
-    [LOOP_ANSWERING] = "answering",
+    [LOOP_RESPONDING] = "answering",
     [LOOP_SNAPSHOT] = "taking a snapshot",
     [LOOP_DECIDING] = "the leader's decisions",
     [LOOP_PROPOSING] = "proposing",
@@ -50,7 +50,7 @@ char *loop_watch_sentence(uint64_t busy_us, uint64_t processor_us,
                           const uint64_t spent_us[LOOP_WORKS])
 {
     GString *text = g_string_new(NULL);
-    bool told[LOOP_WORKS] = {false};
+    bool reported[LOOP_WORKS] = {false};
     g_string_append_printf(text,
                            "the loop was held up for %" G_GUINT64_FORMAT " ms, %" G_GUINT64_FORMAT
                            " of them on a processor",
@@ -58,9 +58,9 @@ char *loop_watch_sentence(uint64_t busy_us, uint64_t processor_us,
     for (int count = 0; count < LOOP_WORKS; count++) { /* the most first */
         int most = -1;
         for (int i = 0; i < LOOP_WORKS; i++)
-            if (!told[i] && (most < 0 || spent_us[i] > spent_us[most])) most = i;
+            if (!reported[i] && (most < 0 || spent_us[i] > spent_us[most])) most = i;
         if (spent_us[most] < 1000) break;
-        told[most] = true;
+        reported[most] = true;
         g_string_append_printf(text, "%s%s %" G_GUINT64_FORMAT " ms", count == 0 ? ": " : ", ",
                                names[most], spent_us[most] / 1000);
     }

@@ -11,12 +11,12 @@
 
 /* What the loop can be busy with. */
 enum loop_work {
-    LOOP_OTHER,     /* libraft's log and network, timers: all that nobody has named */
-    LOOP_WAITING,   /* for readers of the state */
-    LOOP_APPLYING,  /* entries */
-    LOOP_ANSWERING, /* those who wait for an entry or a revision */
-    LOOP_SNAPSHOT,  /* taking one: not writing it, which is done elsewhere */
-    LOOP_DECIDING,  /* the leader's rounds */
+    LOOP_OTHER,      /* libraft's log and network, timers: all that nobody has named */
+    LOOP_WAITING,    /* for readers of the state */
+    LOOP_APPLYING,   /* entries */
+    LOOP_RESPONDING, /* those who wait for an entry or a revision */
+    LOOP_SNAPSHOT,   /* taking one: not writing it, which is done elsewhere */
+    LOOP_DECIDING,   /* the leader's rounds */
     LOOP_PROPOSING,
     LOOP_WORKS
 };

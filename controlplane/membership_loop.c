@@ -4,17 +4,17 @@
 #include "model/limits.h"
 
 #define PEERS_MAX 16
-#define RETRY_LOOKS 10 /* before a step that had no effect is repeated */
+#define RETRY_TICKS 10 /* before a step that had no effect is repeated */
 
 struct membership_loop {
     void (*propose)(void *data, Brood__Command *command);
     void *data;
-    unsigned pause;              /* looks to skip */
+    unsigned pause;              /* ticks to skip */
     struct membership_step step; /* under way */
 };
 
 /* What a decision is made from; the view points into it. */
-struct picture {
+struct members {
     struct membership_server servers[PEERS_MAX];
     struct membership_peer peers[PEERS_MAX];
     struct membership_view view;
@@ -29,7 +29,7 @@ static enum membership_role role_of(enum raft_node_member_role role)
     }
 }
 
-static void take_picture(const struct raft_node *node, struct picture *picture)
+static void read_members(const struct raft_node *node, struct members *members)
 {
     const struct state *state = raft_node_state(node);
     struct raft_node_peer peer;
@@ -37,31 +37,31 @@ static void take_picture(const struct raft_node *node, struct picture *picture)
     G_STATIC_ASSERT(LIMIT_SERVERS <= PEERS_MAX);
     for (; servers < PEERS_MAX && servers < state_server_count(state); servers++) {
         const Brood__ServerRecord *server = state_server(state, servers);
-        picture->servers[servers] = (struct membership_server){.id = server->id,
+        members->servers[servers] = (struct membership_server){.id = server->id,
                                                                .awaited = server->awaited,
                                                                .leaving = server->leaving,
                                                                .replaces = server->replaces};
     }
     for (; peers < PEERS_MAX && raft_node_peer(node, peers, &peer); peers++) {
-        picture->peers[peers] = (struct membership_peer){.id = peer.id,
+        members->peers[peers] = (struct membership_peer){.id = peer.id,
                                                          .role = role_of(peer.role),
                                                          .reachable = peer.reachable,
                                                          .behind = peer.behind};
     }
-    picture->view = (struct membership_view){.self = raft_node_id(node),
-                                             .servers = picture->servers,
+    members->view = (struct membership_view){.self = raft_node_id(node),
+                                             .servers = members->servers,
                                              .server_count = servers,
-                                             .peers = picture->peers,
+                                             .peers = members->peers,
                                              .peer_count = peers};
 }
 
 bool membership_loop_admit(struct raft_node *node, uint64_t id, uint64_t replaces, bool removing,
                            struct fault *fault)
 {
-    struct picture picture;
-    take_picture(node, &picture);
-    return removing ? membership_may_remove(&picture.view, id, fault)
-                    : membership_may_replace(&picture.view, id, replaces, fault);
+    struct members members;
+    read_members(node, &members);
+    return removing ? membership_may_remove(&members.view, id, fault)
+                    : membership_may_replace(&members.view, id, replaces, fault);
 }
 
 static const char *step_name(enum membership_action action)
@@ -84,7 +84,7 @@ static void change_done(void *data, const char *why_not)
     if (why_not == NULL) return;
     g_warning("server %" G_GUINT64_FORMAT " %s: not done, %s; tried again", loop->step.id,
               step_name(loop->step.action), why_not);
-    loop->pause = RETRY_LOOKS;
+    loop->pause = RETRY_TICKS;
 }
 
 static void forget(struct membership_loop *loop, uint64_t id)
@@ -94,11 +94,11 @@ static void forget(struct membership_loop *loop, uint64_t id)
     command->remove_server = message_new(&brood__remove_server__descriptor);
     command->remove_server->id = id;
     command->remove_server->has_gone = command->remove_server->gone = true;
-    loop->pause = RETRY_LOOKS;
+    loop->pause = RETRY_TICKS;
     loop->propose(loop->data, command);
 }
 
-static bool take_step(struct membership_loop *loop, struct raft_node *node)
+static bool begin_step(struct membership_loop *loop, struct raft_node *node)
 {
     uint64_t id = loop->step.id;
     const Brood__ServerRecord *server;
@@ -117,21 +117,21 @@ static bool take_step(struct membership_loop *loop, struct raft_node *node)
     return false;
 }
 
-void membership_loop_look(struct membership_loop *loop, struct raft_node *node)
+void membership_loop_tick(struct membership_loop *loop, struct raft_node *node)
 {
-    struct picture picture;
+    struct members members;
     if (loop->pause > 0) {
         loop->pause--;
         return;
     }
     if (!raft_node_can_change(node)) return;
-    take_picture(node, &picture);
-    struct membership_step next = membership_next(&picture.view);
+    read_members(node, &members);
+    struct membership_step next = membership_next(&members.view);
     if (next.action == MEMBERSHIP_NOTHING) return;
     loop->step = next;
-    if (take_step(loop, node))
+    if (begin_step(loop, node))
         g_message("server %" G_GUINT64_FORMAT " %s", next.id, step_name(next.action));
-    else loop->pause = RETRY_LOOKS;
+    else loop->pause = RETRY_TICKS;
 }
 
 struct membership_loop *membership_loop_new(void (*propose)(void *data, Brood__Command *command),

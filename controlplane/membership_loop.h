@@ -8,14 +8,14 @@
 #include "model/fault.h"
 
 struct membership_loop;
-/* `propose(data, command)` proposes a command of the leader's own, and takes it over. */
+/* `propose(data, command)` proposes a command of the leader's own, and takes ownership of it. */
 struct membership_loop *membership_loop_new(void (*propose)(void *data, Brood__Command *command),
                                             void *data);
 /* After the node has been closed. Accepts NULL. */
 void membership_loop_free(struct membership_loop *loop);
 
 /* Takes the next step, if one is due and possible; called every now and then by the leader. */
-void membership_loop_look(struct membership_loop *loop, struct raft_node *node);
+void membership_loop_tick(struct membership_loop *loop, struct raft_node *node);
 /* May the server be added (in the place of `replaces`; 0: of none), or removed, now? For a command
  * that is about to be proposed. */
 bool membership_loop_admit(struct raft_node *node, uint64_t id, uint64_t replaces, bool removing,

@@ -43,11 +43,11 @@ struct proposals {
     GQueue writes, readers;      /* that wait for the next batch; readers are renewals and trials */
     GQueue barriers, confirming; /* that wait for the next read of Raft; for the one under way */
 
-    struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: answered */
+    struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: completed */
     uint64_t batch_first;
     size_t batch_count;
-    GQueue applied;       /* of the batch, until answer_applied */
-    GQueue batch_readers; /* answered when the batch is over */
+    GQueue applied;       /* of the batch, until finish_applied */
+    GQueue batch_readers; /* completed when the batch is over */
 };
 
 /* ---- any thread */
@@ -116,15 +116,15 @@ void proposals_barrier(struct proposals *proposals, struct operation *operation)
 }
 
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
-                     const Brood__LeaseRequest *asked)
+                     const Brood__LeaseRequest *request)
 {
     operation->kind = OPERATION_RENEWAL;
     operation->entry = NULL;
-    operation->session = asked->session;
-    operation->trouble =
-        (struct agent_trouble){.stalled_ms = asked->stalled_ms, .waited_ms = asked->waited_ms};
-    g_strlcpy(operation->trouble.waits_for, asked->waits_for != NULL ? asked->waits_for : "",
-              sizeof operation->trouble.waits_for);
+    operation->session = request->session;
+    operation->stall =
+        (struct agent_stall){.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms};
+    g_strlcpy(operation->stall.waits_for, request->waits_for != NULL ? request->waits_for : "",
+              sizeof operation->stall.waits_for);
     g_strlcpy(operation->node, node, sizeof operation->node);
     enqueue(proposals, operation);
 }
@@ -146,7 +146,7 @@ size_t proposals_waiting(struct proposals *proposals)
     return count;
 }
 
-/* ---- answering */
+/* ---- responding */
 
 static struct operation *pop(GQueue *queue)
 {
@@ -161,7 +161,7 @@ static void finish(struct operation *operation)
 
 /* Not entry by entry: a thread that is woken by the first would contend for the state's lock with
  * each of the others. */
-static void answer_applied(struct proposals *proposals)
+static void finish_applied(struct proposals *proposals)
 {
     while (proposals->applied.length > 0)
         finish(pop(&proposals->applied));
@@ -223,7 +223,7 @@ static void collect_one(struct proposals *proposals, const struct server_status 
 
 void proposals_collect(struct proposals *proposals)
 {
-    answer_applied(proposals);
+    finish_applied(proposals);
     pthread_mutex_lock(&proposals->mutex);
     GQueue incoming = proposals->incoming;
     g_queue_init(&proposals->incoming);
@@ -376,7 +376,7 @@ void proposals_applied(struct proposals *proposals, const struct entry_header *h
 
 void proposals_batch_over(struct proposals *proposals, bool lost)
 {
-    answer_applied(proposals);
+    finish_applied(proposals);
     refuse_batch(
         proposals, FAULT_UNKNOWN_OUTCOME,
         "leadership was lost while this was being replicated; it may or may not have happened");

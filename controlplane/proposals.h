@@ -14,7 +14,7 @@ struct operation {
     void (*done)(struct operation *operation); /* in the loop's thread; must not block */
     void *data;                                /* the caller's own */
     struct apply_result result; /* the caller clears it; result.fault says how it went */
-    /* The answer to a renewal, unless there is a fault. */
+    /* The response to a renewal, unless there is a fault. */
     int64_t lease_ms, kill_budget_ms;
     uint64_t assignments_index;
 
@@ -30,12 +30,12 @@ struct operation {
     /* Of a renewal: */
     char node[64];
     uint64_t session;
-    struct agent_trouble trouble;
+    struct agent_stall stall;
 };
 
 /* Stamps `command->at_ms` and queues a packed copy. Any thread. Faults, besides the command's own:
  * - FAULT_NO_LEADER, FAULT_TOO_LARGE, FAULT_UNAVAILABLE (full queue, bad disk): nothing happened;
- * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum answered within 10 s. */
+ * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum responded within 10 s. */
 void proposals_submit(struct proposals *proposals, struct operation *operation,
                       Brood__Command *command);
 /* Done once this server has all that any had applied before this call: a read after that is
@@ -45,7 +45,7 @@ void proposals_barrier(struct proposals *proposals, struct operation *operation)
  * FAULT_CONFLICT: the session is not the node's newest, or the node is lost, and must register
  * again. Any thread. */
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
-                     const Brood__LeaseRequest *asked);
+                     const Brood__LeaseRequest *request);
 /* For a dry run of AddServer or RemoveServer: after such an entry, says whether the quorum would
  * allow it, which the state alone cannot. Any thread. */
 void proposals_try_membership(struct proposals *proposals, struct operation *operation,
@@ -58,13 +58,13 @@ size_t proposals_waiting(struct proposals *proposals);
 struct raft_node;
 struct status_board;
 
-/* `renew(data, renewal)` fills in the answer to a renewal that has passed its barrier. */
+/* `renew(data, renewal)` fills in the response to a renewal that has passed its barrier. */
 struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
                                  void (*renew)(void *data, struct operation *renewal), void *data,
                                  GError **error);
 /* Until a node is attached, all is refused. */
 void proposals_attach(struct proposals *proposals, struct raft_node *node);
-/* Answers what was applied, takes over what was queued, and refuses what cannot be done. */
+/* Completes what was applied, takes over what was queued, and refuses what cannot be done. */
 void proposals_collect(struct proposals *proposals);
 /* Collects, and gives Raft the next batch or barrier, if none is in flight. */
 void proposals_flush(struct proposals *proposals);
@@ -82,7 +82,7 @@ void proposals_drop_writes(struct proposals *proposals);
 void proposals_stop(struct proposals *proposals);
 /* Nothing is in flight. */
 bool proposals_is_idle(const struct proposals *proposals);
-/* Answers all that is left. proposals_free follows once the loop has closed the handles. */
+/* Completes all that is left. proposals_free follows once the loop has closed the handles. */
 void proposals_close(struct proposals *proposals);
 void proposals_free(struct proposals *proposals);
 

@@ -115,7 +115,7 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     struct tls_watch *credentials = peer_stream_credentials(raft_node_peers(node));
     g_autoptr(tls_credentials) current = tls_watch_current(credentials);
     status->certificate_good_until = current != NULL ? current->identity.expires_s : 0;
-    tls_watch_get_error(credentials, status->credentials_fault, sizeof status->credentials_fault);
+    tls_watch_get_error(credentials, status->credentials_error, sizeof status->credentials_error);
 }
 
 static size_t read_peers(const struct raft_node *node, struct server_peer *peers, size_t size_max)
@@ -163,10 +163,10 @@ void server_status_set_disk(struct status_board *board, const struct disk_state 
     pthread_mutex_unlock(&board->mutex);
 }
 
-void server_status_set_copies(struct status_board *board, const struct copies_state *copies)
+void server_status_set_backups(struct status_board *board, const struct backup_status *backups)
 {
     pthread_mutex_lock(&board->mutex);
-    board->status.copies = *copies;
+    board->status.backups = *backups;
     pthread_mutex_unlock(&board->mutex);
 }
 

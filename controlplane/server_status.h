@@ -1,5 +1,5 @@
 /* server_status.h — what this server knows of itself. The loop posts it on a board, and other
- * threads take copies. */
+ * threads get copies. */
 #ifndef BROOD_CONTROLPLANE_SERVER_STATUS_H
 #define BROOD_CONTROLPLANE_SERVER_STATUS_H
 
@@ -7,9 +7,9 @@
 #include "controlplane/guard_switch.h"
 
 /* See backups.h. */
-struct copies_state {
+struct backup_status {
     uint64_t newest_ms; /* since 1970; 0: there is none, or this server keeps none now */
-    char trouble[200];  /* why the last one could not be stored; "": it was */
+    char error[200];    /* why the last one could not be stored; "": it was */
 };
 
 struct server_status {
@@ -23,9 +23,9 @@ struct server_status {
     bool failed;              /* the disk has failed; nothing is accepted */
     char failure[256];        /* why, in a sentence */
     struct disk_state disk;
-    struct copies_state copies;
+    struct backup_status backups;
     int64_t certificate_good_until; /* its last second, since 1970; 0: there is none */
-    char credentials_fault[512];    /* why new files are not in use, in a sentence; "": they are */
+    char credentials_error[512];    /* why new files are not in use, in a sentence; "": they are */
     uint64_t moves_held_ms;   /* how much longer, because too many nodes are lost; 0: not held */
     uint64_t snapshot_age_ms; /* of the newest snapshot; UINT64_MAX: there is none */
     uint64_t log_entries;     /* that are kept */
@@ -71,7 +71,7 @@ void server_status_publish(struct status_board *board, const struct raft_node *n
 /* This server accepts nothing any more. */
 void server_status_fail(struct status_board *board, const char *why);
 void server_status_set_disk(struct status_board *board, const struct disk_state *disk);
-void server_status_set_copies(struct status_board *board, const struct copies_state *copies);
+void server_status_set_backups(struct status_board *board, const struct backup_status *backups);
 /* `until_ms`: of clock_boot_ms; 0: moves are not held. */
 void server_status_set_moves_held(struct status_board *board, uint64_t until_ms);
 

@@ -8,8 +8,8 @@
 struct raft_node;
 struct shared_state;
 
-/* Takes the read lock, until shared_state_done. Any thread but the loop's. Hold it briefly, never
- * twice, and never during I/O. */
+/* Acquires the read lock, until shared_state_done. Any thread but the loop's. Hold it briefly,
+ * never twice, and never during I/O. */
 const struct state *shared_state_read(struct shared_state *shared);
 void shared_state_done(struct shared_state *shared);
 /* A dry run: state_try under the read lock. */

@@ -5,7 +5,7 @@
 
 #include "client/client.h"
 #include "controlplane/controlplane.h"
-#include "controlplane/decide/agent_answers.h"
+#include "controlplane/decide/agent_responses.h"
 #include "controlplane/decide/waiters.h"
 #include "http/auth/certificate_expiry.h"
 #include "http/http_server.h"
@@ -56,7 +56,7 @@ struct http_thread {
 
     unsigned deliveries; /* messages to children that are under way */
     unsigned event_streams;
-    struct answer_budget assignment_budget;
+    struct response_budget assignment_budget;
 
     struct metrics metrics;
 

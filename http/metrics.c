@@ -210,7 +210,7 @@ static void append_certificate(GString *out, const struct server_status *status)
     }
     append_value(out, "brood_credentials_refused", "gauge",
                  "1 when new files with a certificate or secrets are not good, and not in force.",
-                 status->credentials_fault[0] != '\0');
+                 status->credentials_error[0] != '\0');
 }
 
 static void append_raft(GString *out, const struct server_status *status)
@@ -239,10 +239,10 @@ static void append_raft(GString *out, const struct server_status *status)
         append_seconds(out, "brood_snapshot_age_seconds", "Since the newest snapshot was written.",
                        status->snapshot_age_ms * 1000);
     }
-    if (status->copies.newest_ms != 0) {
+    if (status->backups.newest_ms != 0) {
         append_value(out, "brood_snapshot_copy_timestamp_seconds", "gauge",
                      "When the newest copy in --snapshot-dir was made; of the leader alone.",
-                     status->copies.newest_ms / 1000);
+                     status->backups.newest_ms / 1000);
     }
     append_seconds(out, "brood_loop_longest_turn_seconds",
                    "The longest turn of the server's loop in the last 10 to 20 seconds.",

@@ -25,7 +25,7 @@ struct server {
     struct loop_watch *watch;
     struct disk_watch *disk;
     struct heap_trim trim;
-    struct snapshot_copies *copies;
+    struct backups *backups;
     struct controlplane *plane;
     struct raft_node *node;
     uint64_t stopped_ms;
@@ -206,8 +206,7 @@ bool server_start(struct server *server, const struct raft_node_member *members,
         disk_watch_open(&server->loop, options->data_dir, options->disk_reserve, on_disk, server);
     server->node = controlplane_start(server->plane, &node, error);
     if (server->node == NULL) return false;
-    server->copies =
-        snapshot_copies_open(&server->loop, server->plane, options->id, &options->copies);
+    server->backups = backups_open(&server->loop, server->plane, options->id, &options->backups);
     return true;
 }
 
@@ -300,13 +299,13 @@ void server_close(struct server *server)
     uv_close((uv_handle_t *)&server->quiesce, NULL);
     uv_close((uv_handle_t *)&server->transfer, NULL);
     uv_close((uv_handle_t *)&server->removed, NULL);
-    snapshot_copies_close(server->copies);
+    backups_close(server->backups);
     heap_trim_close(&server->trim);
     disk_watch_close(server->disk);
     controlplane_close(server->plane);
     loop_watch_close(server->watch);
     uv_run(&server->loop, UV_RUN_DEFAULT); /* until the last handle has gone */
-    snapshot_copies_free(server->copies);
+    backups_free(server->backups);
     disk_watch_free(server->disk);
     controlplane_free(server->plane);
     raft_node_free(server->node);

@@ -22,7 +22,7 @@ struct server_options {
     unsigned snapshot_threshold, snapshot_trailing;
     int64_t disk_reserve; /* bytes that are kept free; see disk_reserve_bytes */
     int64_t lease_ms;     /* of a new cluster */
-    struct snapshot_copies_options copies;
+    struct backup_options backups;
     const char *pid_file;
 };
 

@@ -49,11 +49,11 @@ static struct server_options options_of(const struct config *config)
                                    .snapshot_trailing = (unsigned)config->snapshot_trailing,
                                    .disk_reserve = config->disk_reserve,
                                    .lease_ms = config->lease_ms,
-                                   .copies = {.folder = config->snapshot_dir,
-                                              .every_ms = (uint64_t)config->snapshot_every_ms,
-                                              .keep = (unsigned)config->keep,
-                                              .disk_reserve = config->disk_reserve,
-                                              .version = PACKAGE_VERSION},
+                                   .backups = {.folder = config->snapshot_dir,
+                                               .every_ms = (uint64_t)config->snapshot_every_ms,
+                                               .keep = (unsigned)config->keep,
+                                               .disk_reserve = config->disk_reserve,
+                                               .version = PACKAGE_VERSION},
                                    .pid_file = config->pid_file};
 }
 

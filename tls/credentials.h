@@ -13,7 +13,7 @@ struct tls_files {
     const char *authority;
     const char *certificate, *key; /* both, or neither */
     /* What the certificate must be for. */
-    enum tls_role role; /* TLS_NOBODY: nothing is asked of its names */
+    enum tls_role role; /* TLS_NOBODY: its names are not checked */
     const char *name;
     const char *address; /* host:port at which its holder is reached; NULL: none */
 };

@@ -251,9 +251,8 @@ static int join(const char *node, const char *data_dir, const char *join_token)
     g_autoptr(GError) error = NULL;
     if (rename(offered, kept) != 0)
         return command_fail(EXIT_FAILED, "rename %s: %s", offered, g_strerror(errno));
-    return new_file_store_folder(data_dir, &error)
-               ? EXIT_DONE
-               : command_fail(EXIT_FAILED, "%s", error->message);
+    return new_file_sync_folder(data_dir, &error) ? EXIT_DONE
+                                                  : command_fail(EXIT_FAILED, "%s", error->message);
 }
 
 /* Trades the token in `join_file`, or else in BROOD_JOIN_TOKEN, for a token of the node's own,

@@ -5,7 +5,7 @@
  * processors have taken note, 25 to 50 ms, in which the loop would neither commit nor send a
  * heartbeat. libraft has no hook there, but it is linked statically, so the linker sends its calls
  * of io_destroy here, and they are left to a thread. That is sound because libraft ends a context
- * only after its last write has been answered, and never names it again. */
+ * only after its last write has completed, and never names it again. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_AIO_RELEASE_H
 #define BROOD_CONTROLPLANE_CONSENSUS_AIO_RELEASE_H
 

@@ -88,7 +88,7 @@ static bool remove_log_up_to(const char *files, uint64_t index, GError **error)
         g_autofree char *path = g_build_filename(files, name, NULL);
         if (unlink(path) != 0) return fail_errno(error, "remove", path);
     }
-    return new_file_store_folder(files, error);
+    return new_file_sync_folder(files, error);
 }
 
 static bool finish_install(const char *data_dir, GError **error)
@@ -107,7 +107,7 @@ static bool finish_install(const char *data_dir, GError **error)
         sscanf(text, "%llu %llu", &term, &index) == 2 && has_snapshot_of(files, term, index);
     if (interrupted && !remove_log_up_to(files, index, error)) return false;
     if (unlink(path) != 0) return fail_errno(error, "remove", path);
-    return new_file_store_folder(files, error);
+    return new_file_sync_folder(files, error);
 }
 
 int raft_directory_lock(const char *data_dir, GError **error)
@@ -212,7 +212,7 @@ char *raft_directory_files(const char *data_dir, GError **error)
         fail_errno(error, "make", files);
         return NULL;
     }
-    if (!new_file_store_folder(data_dir, error)) return NULL;
+    if (!new_file_sync_folder(data_dir, error)) return NULL;
     return g_steal_pointer(&files);
 }
 
@@ -228,8 +228,8 @@ bool raft_directory_move_aside(const char *data_dir, const char *into, GError **
 {
     if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "make", into);
     return move_into(data_dir, "raft", into, error) &&
-           move_into(data_dir, "raft.mark", into, error) && new_file_store_folder(into, error) &&
-           new_file_store_folder(data_dir, error);
+           move_into(data_dir, "raft.mark", into, error) && new_file_sync_folder(into, error) &&
+           new_file_sync_folder(data_dir, error);
 }
 
 /* Of the newest snapshot; false: there is none. */
@@ -274,7 +274,7 @@ bool raft_directory_empty_files(const char *data_dir, GError **error)
         g_autofree char *path = g_build_filename(files, name, NULL);
         if (unlink(path) != 0) return fail_errno(error, "remove", path);
     }
-    return new_file_store_folder(files, error);
+    return new_file_sync_folder(files, error);
 }
 
 bool raft_directory_try_disk(const char *data_dir, uint64_t room)

@@ -130,7 +130,7 @@ static GBytes *read_file(struct reading *reading, const char *name)
     return NULL;
 }
 
-static void take_member(void *data, uint64_t id, const char *address, unsigned role)
+static void add_member(void *data, uint64_t id, const char *address, unsigned role)
 {
     const struct reading *reading = data;
     struct raft_files_member *member = g_new(struct raft_files_member, 1);
@@ -138,11 +138,11 @@ static void take_member(void *data, uint64_t id, const char *address, unsigned r
     g_ptr_array_add(reading->found->members, member);
 }
 
-static void take_entry(void *data, const struct raft_segment_entry *entry)
+static void add_entry(void *data, const struct raft_segment_entry *entry)
 {
     struct reading *reading = data;
     struct raft_files *found = reading->found;
-    const struct raft_members_visitor check = {0}, take = {take_member, reading};
+    const struct raft_members_visitor check = {0}, collect = {add_member, reading};
     reading->index++;
     if (found->first_index == 0) found->first_index = reading->index;
     if (reading->index >= found->last_index) {
@@ -156,13 +156,13 @@ static void take_entry(void *data, const struct raft_segment_entry *entry)
     }
     g_ptr_array_set_size(found->members, 0);
     found->members_index = reading->index;
-    raft_members_read(entry->data, entry->size, &take);
+    raft_members_read(entry->data, entry->size, &collect);
 }
 
 static bool read_snapshot(struct reading *reading)
 {
     struct raft_files *found = reading->found;
-    const struct raft_members_visitor take = {take_member, reading};
+    const struct raft_members_visitor collect = {add_member, reading};
     if (reading->snapshots->len == 0) return true;
     const struct snapshot *newest =
         &g_array_index(reading->snapshots, struct snapshot, reading->snapshots->len - 1);
@@ -170,7 +170,7 @@ static bool read_snapshot(struct reading *reading)
     if (bytes == NULL) return false;
     gsize size;
     const uint8_t *start = g_bytes_get_data(bytes, &size);
-    const char *fault = raft_snapshot_meta_read(start, size, &found->members_index, &take);
+    const char *fault = raft_snapshot_meta_read(start, size, &found->members_index, &collect);
     if (fault != NULL) note_damage(reading, newest->name, fault);
     g_autofree char *data_name = g_strndup(newest->name, strlen(newest->name) - strlen(".meta"));
     g_autoptr(GBytes) content = read_file(reading, data_name);
@@ -191,8 +191,8 @@ static bool read_segment(struct reading *reading, const struct segment *segment)
     gsize size;
     const uint8_t *start = g_bytes_get_data(bytes, &size);
     static const uint8_t nothing[1];
-    const char *fault = raft_segment_read(start != NULL ? start : nothing, size, segment->open,
-                                          take_entry, reading);
+    const char *fault =
+        raft_segment_read(start != NULL ? start : nothing, size, segment->open, add_entry, reading);
     if (fault != NULL) {
         note_damage(reading, segment->name, fault);
     } else if (!segment->open && reading->index != segment->last) {

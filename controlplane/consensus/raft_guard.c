@@ -287,7 +287,7 @@ static bool guard_brings_back(const struct raft *raft, const struct raft_message
 
 /* H18: libraft skips the consistency check for a message that begins at index 1, and appends all of
  * it even to a compacted log. A leader without a snapshot sends one when its first message was
- * lost. With a previous index inside the snapshot the follower rejects it, and H15 answers with
+ * lost. With a previous index inside the snapshot the follower rejects it, and H15 responds with
  * what it has. (If the snapshot ends at index 1, libraft knows that term, and does compare.) */
 static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message *message)
 {
@@ -300,7 +300,7 @@ static void guard_refuse_whole_log(struct raft_guard *guard, struct raft_message
 }
 
 /* H22: while libraft takes a snapshot it silently drops the leader's, which is sent again only
- * after a long timeout. The guard keeps the newest until libraft can take it. */
+ * after a long timeout. The guard keeps the newest until libraft can accept it. */
 static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_message *message)
 {
     if (message->type != RAFT_IO_INSTALL_SNAPSHOT || guard->raft->snapshot.pending.term == 0)
@@ -328,11 +328,11 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
     struct raft *raft = guard->raft;
     raft_id id = message->server_id;
     unsigned short type = message->type;
-    if (guard->frozen || guard->closing || raft_guard_reads_take(guard, message)) {
+    if (guard->frozen || guard->closing || raft_guard_reads_receive(guard, message)) {
         guard_drop(message);
         return;
     }
-    raft_guard_catch_up_hear(guard, message);
+    raft_guard_catch_up_receive(guard, message);
     /* H11: as if it had been lost; the leader sends it again. */
     if (guard->puts > 0 && guard_deletes_entries(raft, message) &&
         raft_guard_intervene(guard, RAFT_GUARD_H11)) {
@@ -373,10 +373,10 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         guard->leader_heard_ms = io->time(io);
     }
     raft_guard_check(guard);
-    raft_guard_reads_answer(guard);
+    raft_guard_reads_respond(guard);
 }
 
-static void guard_take_kept_snapshot(struct raft_guard *guard)
+static void guard_deliver_kept_snapshot(struct raft_guard *guard)
 {
     struct raft *raft = guard->raft;
     struct raft_message message = guard->early;
@@ -408,7 +408,7 @@ static void guard_tick(struct raft_io *io)
         }
     }
     guard->tick(io);
-    guard_take_kept_snapshot(guard);
+    guard_deliver_kept_snapshot(guard);
     raft_guard_watch_writes(guard);
     raft_guard_check(guard);
     raft_guard_reads_tick(guard);
@@ -490,7 +490,7 @@ void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *me
 /* H8: libraft keeps the last messages to a server that is not there, and with them all entries
  * that it lacks: for ever once it has been removed, or another one leads. Its table of the entries
  * in use then grows with the log. So a silent follower is only pinged, at libraft's own rate; what
- * it lacks is sent once it has answered. */
+ * it lacks is sent once it has responded. */
 static int guard_ping(struct raft_guard *guard, struct raft_progress *progress,
                       const struct raft_message *message)
 {
@@ -517,9 +517,9 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
             return guard_ping(guard, silent, message);
     }
     if (result && guard->handled.active) {
-        struct raft_message answer = *message;
-        guard_correct(guard, &answer.append_entries_result);
-        return guard->original.send(io, request, &answer, done);
+        struct raft_message response = *message;
+        guard_correct(guard, &response.append_entries_result);
+        return guard->original.send(io, request, &response, done);
     }
     return guard->original.send(io, request, message, done);
 }

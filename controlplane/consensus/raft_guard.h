@@ -39,7 +39,7 @@ struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
 /* After libraft's close callback, or when raft_start was never reached. Accepts NULL. */
 void raft_guard_free(struct raft_guard *guard);
 
-/* Looks for a change; done by itself after each event, and by the caller after raft_start. */
+/* Checks for a change; done by itself after each event, and by the caller after raft_start. */
 void raft_guard_check(struct raft_guard *guard);
 
 /* raft_apply, for commands of a length that is a multiple of 8 (anything else is a mistake of ours:
@@ -76,8 +76,8 @@ bool raft_guard_is_catching_up(const struct raft_guard *guard);
  * closed elsewhere (H1, H6, H8, H9) are not counted. */
 uint64_t raft_guard_interventions(const struct raft_guard *guard, enum raft_guard_hazard hazard);
 
-/* When (by the io's clock) the present leader, or a peer that answers this leader, was last heard;
- * 0: never. */
+/* When (by the io's clock) the present leader, or a peer that responds to this leader, was last
+ * heard; 0: never. */
 uint64_t raft_guard_leader_heard_ms(const struct raft_guard *guard);
 uint64_t raft_guard_peer_heard_ms(const struct raft_guard *guard, uint64_t id);
 

@@ -1,12 +1,13 @@
 /* raft_guard_catch_up.c — a follower that comes back: what it is sent, and when it has caught up.
  *
- * It hears its leader at once. But it answers nobody while it applies what it has missed, so a
+ * It hears its leader at once. But it responds to nobody while it applies what it has missed, so a
  * majority that needs it may lose its leader. Whoever restarts one server after the other must wait
  * until that is over.
  *
  * The end is found as for a new server (Ongaro, "Consensus", 4.2.1): in each lap the follower
  * applies what it knew to be committed at the lap's start, and a lap must be shorter than the
- * election timeout. Here two must be, because after a long turn the news is still in the socket. */
+ * election timeout. Here two must be, because after a long turn the new messages are still in the
+ * socket. */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include <glib.h>
@@ -26,7 +27,7 @@ static void begin_lap(struct raft_guard *guard, unsigned laps_left)
     if (changed && guard->hooks.changed) guard->hooks.changed(guard->hooks.data);
 }
 
-void raft_guard_catch_up_hear(struct raft_guard *guard, const struct raft_message *message)
+void raft_guard_catch_up_receive(struct raft_guard *guard, const struct raft_message *message)
 {
     bool install = message->type == RAFT_IO_INSTALL_SNAPSHOT;
     if (!install && message->type != RAFT_IO_APPEND_ENTRIES) return;

@@ -57,9 +57,9 @@ static void guard_append_cancel(struct guarded_append *append)
 /* H10: libraft takes a configuration that it loaded at the start for committed, and does not roll
  * it back on truncation. Only a restart corrects that. The entries that replace the truncated ones
  * are written first: closing waits for them (H21). */
-static void guard_on_taken_back(struct raft_guard *guard)
+static void guard_on_rolled_back(struct raft_guard *guard)
 {
-    if (!guard->members_taken_back) return;
+    if (!guard->members_rolled_back) return;
     raft_guard_count(guard, RAFT_GUARD_H10);
     raft_guard_freeze(guard, "a change of the cluster's members was taken back",
                       "this server restarts with those that are left");
@@ -130,7 +130,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     }
     guard->writing++;
     int status = guard->original.append(io, &append->request, entries, count, guard_append_done);
-    guard_on_taken_back(guard);
+    guard_on_rolled_back(guard);
     if (status == 0) return 0;
     guard->writing--;
     guard_freeze_disk(guard, "a write to the log was refused", status);
@@ -160,13 +160,13 @@ static int guard_truncate(struct raft_io *io, raft_index index)
         guard_freeze_disk(guard, "the log could not be shortened", status);
     } else if (guard->handled.active && index <= guard->unsettled &&
                raft_guard_enabled(RAFT_GUARD_H10)) {
-        guard->members_taken_back = true;
+        guard->members_rolled_back = true;
     }
     return status;
 }
 
 /* H16: a disk may hang; and libraft forgets a write that is refused when it is submitted behind
- * another one (uvAliveSegmentWriteCb): nobody is told, and what comes later waits for ever. */
+ * another one (uvAliveSegmentWriteCb): nobody is notified, and what comes later waits for ever. */
 void raft_guard_watch_writes(struct raft_guard *guard)
 {
     if (guard->writing == 0 || guard->frozen || !raft_guard_enabled(RAFT_GUARD_H16)) return;
@@ -317,7 +317,7 @@ static struct raft_guard *guard_of_fsm(struct raft_fsm *fsm)
     return (struct raft_guard *)((char *)fsm - offsetof(struct raft_guard, fsm));
 }
 
-static const char *why_not_taken(int status)
+static const char *why_refused(int status)
 {
     return status == FSM_TOO_NEW ? FSM_TOO_NEW_TEXT : "it is damaged";
 }
@@ -328,7 +328,7 @@ static int guard_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buffe
     *result = NULL;
     int status = guard->machine->apply(guard->machine, buffer, result);
     if (status != 0)
-        raft_guard_freeze(guard, "an entry of the log cannot be applied", why_not_taken(status));
+        raft_guard_freeze(guard, "an entry of the log cannot be applied", why_refused(status));
     return status;
 }
 
@@ -365,7 +365,7 @@ static int guard_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buffer)
     int status = guard->machine->restore(guard->machine, buffer);
     guard->restore_failed = status != 0;
     if (status != 0 && raft_guard_intervene(guard, RAFT_GUARD_H5))
-        raft_guard_freeze(guard, "a snapshot cannot be restored", why_not_taken(status));
+        raft_guard_freeze(guard, "a snapshot cannot be restored", why_refused(status));
     return status;
 }
 

@@ -10,8 +10,8 @@
 /* A read that waits to be confirmed. */
 struct read {
     raft_term term;   /* in which it began; 0: there is none */
-    uint64_t number;  /* of the leader's round, or of the follower's question */
-    raft_index index; /* to be applied first; UINT64_MAX: the leader has not answered */
+    uint64_t number;  /* of the leader's round, or of the follower's request */
+    raft_index index; /* to be applied first; UINT64_MAX: the leader has not responded */
     unsigned ticks;   /* that a follower has waited */
 };
 
@@ -22,14 +22,14 @@ struct peer {
     uint64_t echoed;    /* the latest round */
     bool prompt;        /* it was of the first majority since the last tick */
     struct read read;   /* on its behalf */
-    uint64_t question;  /* its own number for that */
-    raft_index applied; /* by it, when it asked */
+    uint64_t request;   /* its own number for that */
+    raft_index applied; /* by it, at the time of its request */
 };
 
 /* How far a follower is with what it has missed. */
 struct catch_up {
     bool heard;           /* a leader, since this server has started */
-    raft_index committed; /* the most that a leader has told */
+    raft_index committed; /* the most that a leader has reported */
     unsigned laps_left;   /* 0: it has caught up */
     raft_index goal;      /* of this lap */
     raft_time began_ms;
@@ -65,7 +65,7 @@ struct raft_guard {
     /* The Raft index of a configuration that libraft takes for committed, although it may not be;
      * 0: none. It matters until it is applied. */
     raft_index unsettled;
-    bool members_taken_back; /* that configuration has just been truncated */
+    bool members_rolled_back; /* that configuration has just been truncated */
     /* Pending writes of the log, and ticks since one completed. Ticks, not time: a stopped process
      * must not blame its disk for the pause. */
     unsigned writing, waited_ticks;
@@ -84,8 +84,8 @@ struct raft_guard {
     struct catch_up catch_up;
 
     struct read read;     /* this server's own */
-    uint64_t number;      /* of the latest round or question */
-    raft_term round_term; /* of the last round that came: that term's leader answers questions */
+    uint64_t number;      /* of the latest round or request */
+    raft_term round_term; /* of the last round that came: that term's leader serves requests */
     bool sparing;         /* rounds go to prompt peers only */
 };
 
@@ -123,14 +123,14 @@ void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *me
  * it); after each message that libraft has seen. */
 void raft_guard_reads_open(struct raft_guard *guard);
 void raft_guard_reads_tick(struct raft_guard *guard);
-bool raft_guard_reads_take(struct raft_guard *guard, const struct raft_message *message);
-void raft_guard_reads_answer(struct raft_guard *guard);
-/* A follower answers this, and learns the leader's commit index. It commits nothing by it. */
+bool raft_guard_reads_receive(struct raft_guard *guard, const struct raft_message *message);
+void raft_guard_reads_respond(struct raft_guard *guard);
+/* A follower responds to this, and learns the leader's commit index. It commits nothing by it. */
 void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *address);
 
 /* raft_guard_catch_up.c: before libraft sees a message; after each tick; on a leader, before
  * libraft sees a rejection. */
-void raft_guard_catch_up_hear(struct raft_guard *guard, const struct raft_message *message);
+void raft_guard_catch_up_receive(struct raft_guard *guard, const struct raft_message *message);
 void raft_guard_catch_up_tick(struct raft_guard *guard);
 void raft_guard_catch_up_aim(struct raft_guard *guard, const struct raft_message *message);
 

@@ -2,32 +2,32 @@
  * ReadIndex (Ongaro, "Consensus", 6.4; docs/decisions/0025-failover-and-reads.md).
  *
  * A read needs the leader's commit index, and proof that a majority was still in the leader's term
- * after the read began. libraft's messages have no field that matches a reply to its request. But a
- * follower that lacks an AppendEntries' previous index rejects it and names that index. So an index
- * beyond any log, a tag, carries a kind and a number:
+ * after the read began. libraft's messages have no field that matches a response to its request.
+ * But a follower that lacks an AppendEntries' previous index rejects it and names that index. So an
+ * index beyond any log, a tag, carries a kind and a number:
  *
  *   ROUND     leader → voter   an empty AppendEntries; the voter's libraft echoes it with its term
- *   QUESTION  voter → leader   a rejection; only after a ROUND, so never to an older release
- *   ANSWER    leader → voter   an empty AppendEntries with the read's index as its commit index
+ *   REQUEST   voter → leader   a rejection; only after a ROUND, so never to an older release
+ *   RESPONSE  leader → voter   an empty AppendEntries with the read's index as its commit index
  *
- * A ROUND carries the leader's commit index too. libraft rejects it before it looks at that. So it
+ * A ROUND carries the leader's commit index too. libraft rejects it before it examines that. So it
  * also serves to ping a silent follower, voter or not. */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include <glib.h>
 #include <sys/random.h>
 
-enum tag_kind { TAG_NONE, TAG_ROUND, TAG_QUESTION, TAG_ANSWER };
+enum tag_kind { TAG_NONE, TAG_ROUND, TAG_REQUEST, TAG_RESPONSE };
 #define KIND_SHIFT 62
 #define NUMBER_MASK ((UINT64_C(1) << KIND_SHIFT) - 1)
-#define PATIENCE_TICKS 2 /* of a follower: it may be far behind, or its question lost */
+#define TIMEOUT_TICKS 2 /* of a follower: it may be far behind, or its request lost */
 
 static raft_index tag_of(enum tag_kind kind, uint64_t number)
 {
     return (uint64_t)kind << KIND_SHIFT | number;
 }
 
-/* A reply to the process that ran here before must not pass for one to this. */
+/* A response to the process that ran here before must not pass for one to this. */
 void raft_guard_reads_open(struct raft_guard *guard)
 {
     if (getrandom(&guard->number, sizeof guard->number, 0) != sizeof guard->number)
@@ -55,8 +55,9 @@ void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *add
     send_tag(guard, id, address, tag_of(TAG_ROUND, 0), guard->raft->commit_index);
 }
 
-/* The asker counts, since its question bore its term. Of three voters no more are needed then. */
-static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id asker)
+/* The requester counts, since its request bore its term. Of three voters no more are needed then.
+ */
+static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id requester)
 {
     const struct raft *raft = guard->raft;
     unsigned voters = 0, confirmed = 0;
@@ -65,7 +66,7 @@ static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id asker
         if (server->role != RAFT_VOTER) continue;
         const struct peer *peer = raft_guard_find_peer(guard, server->id);
         voters++;
-        confirmed += server->id == raft->id || server->id == asker ||
+        confirmed += server->id == raft->id || server->id == requester ||
                      (peer != NULL && peer->echoed >= round);
     }
     return confirmed > voters / 2;
@@ -86,7 +87,7 @@ static void send_round(struct raft_guard *guard)
     }
 }
 
-static void take_echo(struct raft_guard *guard, struct peer *peer, uint64_t round)
+static void handle_echo(struct raft_guard *guard, struct peer *peer, uint64_t round)
 {
     if (round > guard->number) return;
     peer->echoed = MAX(peer->echoed, round);
@@ -97,17 +98,18 @@ static void take_echo(struct raft_guard *guard, struct peer *peer, uint64_t roun
 }
 
 /* Only when it is ready: before that, its commit index may lack what earlier leaders committed. */
-static struct read begin_round(struct raft_guard *guard, raft_id asker)
+static struct read begin_round(struct raft_guard *guard, raft_id requester)
 {
     g_assert(guard->ready);
-    if (!has_majority(guard, ++guard->number, asker)) send_round(guard);
+    if (!has_majority(guard, ++guard->number, requester)) send_round(guard);
     return (struct read){.term = guard->raft->current_term,
                          .number = guard->number,
                          .index = guard->raft->commit_index};
 }
 
-/* An answer waits until the asker has stored its index, so that a heartbeat lets it apply that. */
-void raft_guard_reads_answer(struct raft_guard *guard)
+/* A response waits until the requester has stored its index, so that a heartbeat lets it apply
+ * that. */
+void raft_guard_reads_respond(struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
     for (unsigned i = 0; guard->ready && i < raft->configuration.n; i++) {
@@ -116,14 +118,14 @@ void raft_guard_reads_answer(struct raft_guard *guard)
         if (peer == NULL || peer->read.term != raft->current_term) continue;
         if (raft->leader_state.progress[i].match_index < peer->read.index) continue;
         if (!has_majority(guard, peer->read.number, peer->id)) continue;
-        send_tag(guard, server->id, server->address, tag_of(TAG_ANSWER, peer->question),
+        send_tag(guard, server->id, server->address, tag_of(TAG_RESPONSE, peer->request),
                  peer->read.index);
         peer->read.term = 0;
         if (peer->applied < peer->read.index) raft_guard_heartbeat(guard);
     }
 }
 
-static bool take_result(struct raft_guard *guard, const struct raft_message *message)
+static bool handle_result(struct raft_guard *guard, const struct raft_message *message)
 {
     const struct raft_append_entries_result *result = &message->append_entries_result;
     enum tag_kind kind = result->rejected >> KIND_SHIFT;
@@ -133,55 +135,56 @@ static bool take_result(struct raft_guard *guard, const struct raft_message *mes
     struct peer *peer = raft_guard_note_peer(guard, message->server_id);
     if (!guard->ready) return true;
     if (kind == TAG_ROUND) {
-        take_echo(guard, peer, result->rejected & NUMBER_MASK);
-    } else if (kind == TAG_QUESTION) {
-        peer->question = result->rejected & NUMBER_MASK;
+        handle_echo(guard, peer, result->rejected & NUMBER_MASK);
+    } else if (kind == TAG_REQUEST) {
+        peer->request = result->rejected & NUMBER_MASK;
         peer->applied = result->last_log_index;
         peer->read = begin_round(guard, peer->id);
     }
-    raft_guard_reads_answer(guard);
+    raft_guard_reads_respond(guard);
     return true;
 }
 
 /* ---- a follower */
 
-static bool can_ask(const struct raft_guard *guard)
+static bool can_request(const struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
     return raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.id != 0 &&
            guard->round_term == raft->current_term;
 }
 
-static struct read ask_leader(struct raft_guard *guard)
+static struct read request_read_index(struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
     struct read read = {.term = raft->current_term, .number = ++guard->number, .index = UINT64_MAX};
-    struct raft_message question = {
+    struct raft_message request = {
         .type = RAFT_IO_APPEND_ENTRIES_RESULT,
         .server_id = raft->follower_state.current_leader.id,
         .server_address = raft->follower_state.current_leader.address,
         .append_entries_result = {.term = read.term,
-                                  .rejected = tag_of(TAG_QUESTION, read.number),
+                                  .rejected = tag_of(TAG_REQUEST, read.number),
                                   .last_log_index = raft->last_applied}};
-    raft_guard_send_own(guard, &question);
+    raft_guard_send_own(guard, &request);
     return read;
 }
 
-static bool take_append(struct raft_guard *guard, const struct raft_append_entries *append)
+static bool handle_append(struct raft_guard *guard, const struct raft_append_entries *append)
 {
     enum tag_kind kind = append->prev_log_index >> KIND_SHIFT;
     if (kind == TAG_ROUND) guard->round_term = MAX(guard->round_term, append->term);
-    if (append->prev_log_index == tag_of(TAG_ANSWER, guard->read.number))
+    if (append->prev_log_index == tag_of(TAG_RESPONSE, guard->read.number))
         guard->read.index = append->leader_commit;
-    return kind == TAG_ANSWER;
+    return kind == TAG_RESPONSE;
 }
 
 /* ---- both */
 
-bool raft_guard_reads_take(struct raft_guard *guard, const struct raft_message *message)
+bool raft_guard_reads_receive(struct raft_guard *guard, const struct raft_message *message)
 {
-    if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) return take_result(guard, message);
-    return message->type == RAFT_IO_APPEND_ENTRIES && take_append(guard, &message->append_entries);
+    if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) return handle_result(guard, message);
+    return message->type == RAFT_IO_APPEND_ENTRIES &&
+           handle_append(guard, &message->append_entries);
 }
 
 void raft_guard_reads_tick(struct raft_guard *guard)
@@ -189,7 +192,7 @@ void raft_guard_reads_tick(struct raft_guard *guard)
     guard->sparing = false;
     if (raft_guard_read_outcome(guard) != READ_PENDING) return;
     if (guard->ready) send_round(guard);
-    else if (++guard->read.ticks == PATIENCE_TICKS) guard->read.term = 0;
+    else if (++guard->read.ticks == TIMEOUT_TICKS) guard->read.term = 0;
 }
 
 void raft_guard_begin_read(struct raft_guard *guard)
@@ -197,7 +200,7 @@ void raft_guard_begin_read(struct raft_guard *guard)
     guard->read = (struct read){0};
     if (guard->frozen || guard->closing) return;
     if (guard->ready) guard->read = begin_round(guard, 0);
-    else if (can_ask(guard)) guard->read = ask_leader(guard);
+    else if (can_request(guard)) guard->read = request_read_index(guard);
 }
 
 enum read_outcome raft_guard_read_outcome(struct raft_guard *guard)
@@ -205,7 +208,7 @@ enum read_outcome raft_guard_read_outcome(struct raft_guard *guard)
     const struct read *read = &guard->read;
     if (guard->frozen || guard->closing || read->term != guard->raft->current_term)
         return READ_FAILED;
-    if (!guard->ready && !can_ask(guard)) return READ_FAILED;
+    if (!guard->ready && !can_request(guard)) return READ_FAILED;
     if (guard->ready && !has_majority(guard, read->number, 0)) return READ_PENDING;
     return guard->raft->last_applied >= read->index ? READ_CONFIRMED : READ_PENDING;
 }

@@ -1,10 +1,10 @@
 /* raft_inspect.h — what a server's data directory holds, read while no server uses it: how far its
  * log goes, and a digest of the state that its newest snapshot and its log make.
  *
- * libraft's own loader reads a copy: the answer is what a start would find, and the directory stays
- * as it is (but for an interrupted installation, which whoever locks it finishes). Equal states
- * have equal digests (see raft_fsm/snapshot/snapshot.h), so two servers that are asked for the same
- * index can be compared. */
+ * libraft's own loader reads a copy: the result is what a start would find, and the directory
+ * stays as it is (but for an interrupted installation, which whoever locks it finishes). Equal
+ * states have equal digests (see raft_fsm/snapshot/snapshot.h), so two servers that are asked for
+ * the same index can be compared. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_INSPECT_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_INSPECT_H
 

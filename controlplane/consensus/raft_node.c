@@ -105,7 +105,7 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
                                      .snapshot_put = raft_node_snapshot_put};
 }
 
-/* ---- telling the followers what is committed, before the next heartbeat would */
+/* ---- notifying the followers of what is committed, before the next heartbeat would */
 
 #define IDLE_MS 2 /* a batch that follows within this time carries the commit index for free */
 

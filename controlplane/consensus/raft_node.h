@@ -23,7 +23,7 @@ struct raft_node_member {
 struct raft_node_options {
     uv_loop_t *loop;
     const char *data_dir; /* see raft_directory.h for what is in it */
-    bool locked; /* the caller holds raft_directory_lock; otherwise raft_node_open takes it */
+    bool locked; /* the caller holds raft_directory_lock; otherwise raft_node_open acquires it */
     uint64_t id;
     const char *address; /* host:port that the other servers dial */
     struct peer_options peers;
@@ -62,8 +62,8 @@ struct raft_node_hooks {
     /* A log write or a snapshot's installation failed: nothing more is acknowledged, sent or
      * received by this node. */
     void (*failed)(void *data, const char *why);
-    /* After `failed`: the disk takes writes again (tried once a second). libraft cannot resume: the
-     * process must exit and be restarted. */
+    /* After `failed`: the disk accepts writes again (tried once a second). libraft cannot resume:
+     * the process must exit and be restarted. */
     void (*recovered)(void *data);
 };
 
@@ -75,13 +75,14 @@ struct raft_node *raft_node_open(const struct raft_node_options *options,
                                  const struct raft_node_hooks *hooks, GError **error);
 
 /* Proposes `count` entries (each of raft_fsm/fsm.h's framing, from raft_node_entry_new)
- * as one batch. Only while no batch is in flight, and raft_node_is_ready. Takes the entries over in
- * any case. False: not proposed (it does not lead); the entries are freed. Their outcome is
- * reported by hooks->applied, one by one, then hooks->batch_over. */
+ * as one batch. Only while no batch is in flight, and raft_node_is_ready. Takes ownership of the
+ * entries in any case. False: not proposed (it does not lead); the entries are freed. Their outcome
+ * is reported by hooks->applied, one by one, then hooks->batch_over. */
 bool raft_node_propose(struct raft_node *node, uint8_t **entries, const size_t *sizes,
                        size_t count);
 bool raft_node_batch_in_flight(const struct raft_node *node);
-/* Tells the followers what is committed in the next turn, without waiting for another batch. */
+/* Notifies the followers of what is committed in the next turn, without waiting for another batch.
+ */
 void raft_node_hasten_commit(struct raft_node *node);
 /* Memory for an entry: at least `size` bytes, from any thread; free with raft_node_entry_free when
  * it is not proposed. */
@@ -94,7 +95,7 @@ bool raft_node_barrier(struct raft_node *node);
 /* Begins to confirm that the state has all that any server has applied by now. That takes a round
  * trip, but no entry and no clock. One read at a time, beside any batch; it replaces the last. */
 void raft_node_begin_read(struct raft_node *node);
-/* To be asked in each turn of the loop. It fails without a ready leader, and on a follower that is
+/* To be polled in each turn of the loop. It fails without a ready leader, and on a follower that is
  * not confirmed within two heartbeats, or has seen no read of the leader's own in this term. */
 enum read_outcome { READ_PENDING, READ_CONFIRMED, READ_FAILED };
 enum read_outcome raft_node_read_outcome(struct raft_node *node);
@@ -123,7 +124,7 @@ uint64_t raft_node_snapshot_age_ms(const struct raft_node *node);
 /* A spare is only known, a standby is sent the log, a voter decides. */
 enum raft_node_member_role { RAFT_NODE_SPARE, RAFT_NODE_STANDBY, RAFT_NODE_VOTER };
 const char *raft_node_role_name(enum raft_node_member_role role);
-/* One of the cluster's members by position; false past the last. `reachable`: it has answered
+/* One of the cluster's members by position; false past the last. `reachable`: it has responded
  * within the election timeout (leader only). */
 struct raft_node_peer {
     uint64_t id;
@@ -141,7 +142,7 @@ bool raft_node_can_change(const struct raft_node *node);
 /* Called once, from the loop: with NULL when the change is committed, else with the reason. When
  * leadership is lost, the outcome is unknown. Not called after raft_node_close. */
 typedef void (*raft_node_change_done)(void *data, const char *why_not);
-/* False: not begun, and `done` is not called. An added server is a spare. One that does not answer
+/* False: not begun, and `done` is not called. An added server is a spare. One that does not respond
  * must not be made a voter: no other change is possible for ten seconds then. Do not remove the
  * leader itself: it hands over first. */
 bool raft_node_add(struct raft_node *node, uint64_t id, const char *address,

@@ -7,7 +7,7 @@
 
 #define DRAIN_MS 2 /* to read the leader's last messages, which would make it look alive */
 #define TURNS_PER_HEARTBEAT 3 /* voters campaign in turns, so that they do not split the vote */
-#define LOOKS_PER_TIMEOUT 3
+#define TICKS_PER_TIMEOUT 3
 #define GREETINGS 2 /* the first write to a closed connection succeeds; only the second fails */
 
 /* The turns go round the voters other than the lost leader, in the configuration's order. */
@@ -17,16 +17,16 @@ static bool has_turn(const struct raft_node *node)
     unsigned voters = 0, rank = UINT_MAX;
     for (unsigned i = 0; i < members->n; i++) {
         const struct raft_server *server = &members->servers[i];
-        if (server->role != RAFT_VOTER || server->id == node->vacancy.leader) continue;
+        if (server->role != RAFT_VOTER || server->id == node->election.leader) continue;
         if (server->id == node->raft.id) rank = voters;
         voters++;
     }
-    return voters > 0 && node->vacancy.turn % voters == rank;
+    return voters > 0 && node->election.turn % voters == rank;
 }
 
-static bool is_vacant(const struct raft_node *node)
+static bool has_no_leader(const struct raft_node *node)
 {
-    return !node->closing && node->raft.current_term == node->vacancy.term &&
+    return !node->closing && node->raft.current_term == node->election.term &&
            raft_node_leader(node, NULL, 0) == 0;
 }
 
@@ -36,24 +36,24 @@ static void on_turn(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
     unsigned turn_ms = MAX(node->raft.heartbeat_timeout / TURNS_PER_HEARTBEAT, 1);
-    if (!is_vacant(node) || node->vacancy.turn * turn_ms >= node->election_timeout_ms) return;
+    if (!has_no_leader(node) || node->election.turn * turn_ms >= node->election_timeout_ms) return;
     if (has_turn(node)) raft_guard_campaign(node->guard);
-    node->vacancy.turn++;
+    node->election.turn++;
     uv_timer_start(timer, on_turn, turn_ms, 0);
 }
 
 static void on_drained(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
-    if (node->closing || node->raft.current_term != node->vacancy.term) return;
+    if (node->closing || node->raft.current_term != node->election.term) return;
     raft_guard_forget_leader(node->guard);
     uv_timer_start(timer, on_turn, DRAIN_MS, 0); /* by then the others have forgotten it too */
 }
 
 static void give_up_leader(struct raft_node *node, raft_id leader, uint64_t in_ms)
 {
-    node->vacancy = (struct vacancy){.leader = leader, .term = node->raft.current_term};
-    uv_timer_start(&node->vacancy_timer, on_drained, in_ms, 0);
+    node->election = (struct election){.leader = leader, .term = node->raft.current_term};
+    uv_timer_start(&node->election_timer, on_drained, in_ms, 0);
 }
 
 void raft_node_peer_hung_up(struct raft_node *node, uint64_t id)
@@ -62,7 +62,7 @@ void raft_node_peer_hung_up(struct raft_node *node, uint64_t id)
     if (!node->started || id == node->raft.id) return;
     struct raft_node_peer peer; /* libraft also goes on dialling servers that were removed */
     for (size_t i = 0; raft_node_peer(node, i, &peer); i++)
-        if (peer.id == id) node->lookout.greetings = GREETINGS;
+        if (peer.id == id) node->leader_timer.greetings = GREETINGS;
     if (id == raft_node_leader(node, NULL, 0)) give_up_leader(node, id, DRAIN_MS);
 }
 
@@ -70,22 +70,23 @@ void raft_node_peer_hung_up(struct raft_node *node, uint64_t id)
  * has failed to write one. So votes would wait for a handshake, or be lost after a restart. */
 static void keep_connected(struct raft_node *node)
 {
-    struct lookout *lookout = &node->lookout;
-    if (lookout->members != node->raft.configuration_index) lookout->greetings = GREETINGS;
-    lookout->members = node->raft.configuration_index;
-    if (lookout->greetings == 0) return;
-    lookout->greetings--;
+    struct leader_timer *leader_timer = &node->leader_timer;
+    if (leader_timer->members != node->raft.configuration_index)
+        leader_timer->greetings = GREETINGS;
+    leader_timer->members = node->raft.configuration_index;
+    if (leader_timer->greetings == 0) return;
+    leader_timer->greetings--;
     raft_guard_greet_voters(node->guard);
 }
 
 /* In libraft each follower waits a random one to two timeouts, and refuses votes until then. Turns
- * need no randomness, so here it waits one. That patience is for a leader that stalls. So its
- * machine is probed at half time, and if that does not answer either, the last quarter is saved.
- * Returns when to look again at the latest. */
+ * need no randomness, so here it waits one. That timeout is for a leader that stalls. So its
+ * machine is probed at half time, and if that does not respond either, the last quarter is saved.
+ * Returns the latest time of the next tick. */
 static uint64_t watch_leader(struct raft_node *node, raft_id leader, bool probe_failed)
 {
     uint64_t now_ms = uv_now(node->loop), quarter_ms = node->election_timeout_ms / 4;
-    uint64_t heard_ms = MAX(node->raft.election_timer_start, node->lookout.resumed_ms);
+    uint64_t heard_ms = MAX(node->raft.election_timer_start, node->leader_timer.resumed_ms);
     uint64_t end_ms = heard_ms + (probe_failed ? 3 * quarter_ms : node->election_timeout_ms);
     if (now_ms >= end_ms) {
         give_up_leader(node, leader, 0);
@@ -98,25 +99,26 @@ static uint64_t watch_leader(struct raft_node *node, raft_id leader, bool probe_
 }
 
 /* A stall of its own is not the leader's silence: its cause may have held up the leader too. */
-static void on_look(uv_timer_t *timer)
+static void on_tick(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
-    struct lookout *lookout = &node->lookout;
+    struct leader_timer *leader_timer = &node->leader_timer;
     uint64_t now_ms = uv_now(node->loop), leader = raft_node_leader(node, NULL, 0);
     bool probe_failed = peer_stream_end_probe(node->peers);
-    if (now_ms > lookout->due_ms + node->raft.heartbeat_timeout) lookout->resumed_ms = now_ms;
-    lookout->due_ms = now_ms + node->election_timeout_ms / LOOKS_PER_TIMEOUT;
+    if (now_ms > leader_timer->due_ms + node->raft.heartbeat_timeout)
+        leader_timer->resumed_ms = now_ms;
+    leader_timer->due_ms = now_ms + node->election_timeout_ms / TICKS_PER_TIMEOUT;
     if (leader != 0 && leader != node->raft.id) {
         uint64_t latest_ms = watch_leader(node, leader, probe_failed);
-        lookout->due_ms = MIN(lookout->due_ms, latest_ms);
+        leader_timer->due_ms = MIN(leader_timer->due_ms, latest_ms);
         keep_connected(node);
     }
-    uv_timer_start(timer, on_look, lookout->due_ms - now_ms, 0);
+    uv_timer_start(timer, on_tick, leader_timer->due_ms - now_ms, 0);
 }
 
-void raft_node_open_lookout(struct raft_node *node)
+void raft_node_open_leader_timer(struct raft_node *node)
 {
-    uv_timer_init(node->loop, &node->lookout.timer);
-    node->lookout.timer.data = node;
-    on_look(&node->lookout.timer);
+    uv_timer_init(node->loop, &node->leader_timer.timer);
+    node->leader_timer.timer.data = node;
+    on_tick(&node->leader_timer.timer);
 }

@@ -27,7 +27,7 @@ struct batch {
 
 /* When to take a snapshot, and when the newest was. Entries are counted by libraft, bytes here. */
 struct raft_node_snapshots {
-    unsigned threshold, trailing; /* entries, as they were asked for */
+    unsigned threshold, trailing; /* entries, as configured */
     uint64_t bytes_max;           /* of the log after a snapshot */
     /* Bytes applied: in all; when a snapshot was last begun; up to the newest stored one. */
     uint64_t applied, taken_at, counted_from;
@@ -46,14 +46,14 @@ struct change {
 };
 
 /* The leader has hung up or is silent, and the voters take turns to succeed it. */
-struct vacancy {
+struct election {
     raft_id leader;
     raft_term term;
     unsigned turn;
 };
 
 /* A follower's watch over its leader, and over its connections to the other voters. */
-struct lookout {
+struct leader_timer {
     uv_timer_t timer;
     uint64_t due_ms;     /* of the timer */
     uint64_t resumed_ms; /* when this loop last ran again after a stall */
@@ -79,8 +79,8 @@ struct raft_node {
     bool transferring;
 
     struct raft_node_snapshots snapshots;
-    struct vacancy vacancy;
-    struct lookout lookout;
+    struct election election;
+    struct leader_timer leader_timer;
 
     struct batch *batch;
     struct change *change; /* under way; NULL: none */
@@ -90,7 +90,7 @@ struct raft_node {
 
     uv_prepare_t prepare;
     uv_check_t check;
-    uv_timer_t trial_timer, watchdog, vacancy_timer, idle_timer;
+    uv_timer_t trial_timer, watchdog, election_timer, idle_timer;
     unsigned announce_again_ms; /* the next pause of `idle_timer` */
     uv_work_t trial;
     bool trying, disk_works, recovery_reported;
@@ -107,7 +107,7 @@ struct raft_node {
 struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node);
 struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node);
 
-/* raft_node_snapshot.c: what the state machine and the guard tell of snapshots. */
+/* raft_node_snapshot.c: what the state machine and the guard report about snapshots. */
 void raft_node_count_applied(struct raft_node *node, uint64_t bytes);
 bool raft_node_snapshot_allowed(struct raft_node *node);
 void raft_node_snapshot_put(void *data, int status);
@@ -117,8 +117,8 @@ void raft_node_set_install_timeout(struct raft_node *node);
 /* The clock of `newest_ms` and `failed_ms`: never 0. */
 uint64_t raft_node_now_ms(void);
 
-/* raft_node_elections.c: starts the timer of `lookout`, which runs until it is closed. */
-void raft_node_open_lookout(struct raft_node *node);
+/* raft_node_elections.c: starts the timer of `leader_timer`, which runs until it is closed. */
+void raft_node_open_leader_timer(struct raft_node *node);
 
 /* Calls the hooks that are due. Not from inside libraft. */
 void raft_node_call_hooks(struct raft_node *node);

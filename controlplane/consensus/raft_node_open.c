@@ -236,7 +236,7 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
         status = raft_start(&node->raft);
         if (status != 0) {
             const char *detail = raft_errmsg(&node->raft);
-            if (detail[0] == '\0' && node->peers != NULL) detail = peer_stream_fault(node->peers);
+            if (detail[0] == '\0' && node->peers != NULL) detail = peer_stream_error(node->peers);
             if (status == FSM_TOO_NEW) detail = FSM_TOO_NEW_TEXT;
             started = is_load_damage(status, detail)
                           ? fail_damaged(error, node->data_dir,
@@ -272,14 +272,14 @@ static void node_open_handles(struct raft_node *node)
     uv_check_init(node->loop, &node->check);
     uv_timer_init(node->loop, &node->trial_timer);
     uv_timer_init(node->loop, &node->watchdog);
-    uv_timer_init(node->loop, &node->vacancy_timer);
+    uv_timer_init(node->loop, &node->election_timer);
     uv_timer_init(node->loop, &node->idle_timer);
-    node->vacancy_timer.data = node->idle_timer.data = node;
+    node->election_timer.data = node->idle_timer.data = node;
     node->prepare.data = node->check.data = node->trial.data = node;
     node->trial_timer.data = node->watchdog.data = node;
     uv_prepare_start(&node->prepare, node_prepared);
     uv_check_start(&node->check, node_checked);
-    raft_node_open_lookout(node);
+    raft_node_open_leader_timer(node);
     node->handles = 7;
 }
 
@@ -355,9 +355,9 @@ static void node_raft_closed(struct raft *raft)
     uv_close((uv_handle_t *)&node->prepare, node_handle_closed);
     uv_close((uv_handle_t *)&node->check, node_handle_closed);
     uv_close((uv_handle_t *)&node->trial_timer, node_handle_closed);
-    uv_close((uv_handle_t *)&node->lookout.timer, node_handle_closed);
+    uv_close((uv_handle_t *)&node->leader_timer.timer, node_handle_closed);
     uv_close((uv_handle_t *)&node->watchdog, node_handle_closed);
-    uv_close((uv_handle_t *)&node->vacancy_timer, node_handle_closed);
+    uv_close((uv_handle_t *)&node->election_timer, node_handle_closed);
     uv_close((uv_handle_t *)&node->idle_timer, node_handle_closed);
 }
 

@@ -91,7 +91,7 @@ void raft_node_snapshot_put(void *data, int status)
     if (node->closing) return;
     if (status != 0) {
         snapshots->failed_ms = raft_node_now_ms();
-        /* libraft keeps the detail to itself; `io.errmsg` tells of something earlier. */
+        /* libraft keeps the detail to itself; `io.errmsg` is about something earlier. */
         g_warning("a snapshot could not be written to '%s', and is tried again: %s", node->data_dir,
                   raft_strerror(status));
         return;

@@ -106,7 +106,7 @@ static void on_batch_over(void *data, bool lost)
 static void on_failed(void *data, const char *why)
 {
     struct recovery *recovery = data;
-    (void)why; /* the node has said it */
+    (void)why; /* the node has logged it */
     recovery->failed = true;
 }
 
@@ -259,7 +259,7 @@ static void io_closed(struct raft_io *io)
     (void)io;
 }
 
-/* libraft looks at what is there before it writes: nothing. */
+/* libraft examines what is there before it writes: nothing. */
 static int load_nothing(struct raft_io *io)
 {
     struct raft_snapshot *snapshot = NULL;

@@ -20,8 +20,8 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
 
 struct raft_node_restore {
     uint64_t id;
-    const char *raft, *http; /* host:port, as others are told */
-    const uint8_t *records;  /* of a snapshot that snapshot_restore takes */
+    const char *raft, *http; /* host:port, as advertised */
+    const uint8_t *records;  /* of a snapshot that snapshot_restore accepts */
     size_t size;
 };
 /* The state begins a new era (raft_fsm/era.h). The server does not start unless this completes. The

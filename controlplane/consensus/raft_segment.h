@@ -2,7 +2,7 @@
  *
  * libraft reads its own files at raft_start, but takes a damaged batch in the middle of an open
  * segment for the end of the log, loads the next segment under wrong indexes behind it, and crashes
- * on an open segment that was cut. So they are looked at before it sees them.
+ * on an open segment that was cut. So they are examined before it sees them.
  *
  * A segment is a format (8 bytes, 1) and batches: two CRC-32, of the header and of the data; the
  * header, which is the number of entries and for each its term, type and size; the data. Numbers

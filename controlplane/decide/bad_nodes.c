@@ -3,7 +3,7 @@
 #include "controlplane/decide/commands.h"
 #include <string.h>
 
-struct judgement {
+struct evaluation {
     const struct state *state;
     const struct leases *leases;
     uint64_t at_ms;
@@ -15,7 +15,7 @@ struct judgement {
 
 /* What speaks against one node. */
 struct evidence {
-    const struct judgement *judgement;
+    const struct evaluation *evaluation;
     const char *node;
     unsigned children;
     GString *names; /* of some of them; NULL: they are only counted */
@@ -23,11 +23,11 @@ struct evidence {
 
 static void count_failure(const char *name, uint32_t points, uint64_t since_ms, void *data)
 {
-    struct judgement *judgement = data;
+    struct evaluation *evaluation = data;
     (void)since_ms;
     if (points < BAD_NODE_POINTS) return;
-    size_t nodes = GPOINTER_TO_SIZE(g_hash_table_lookup(judgement->failed, name));
-    g_hash_table_insert(judgement->failed, (void *)name, GSIZE_TO_POINTER(nodes + 1));
+    size_t nodes = GPOINTER_TO_SIZE(g_hash_table_lookup(evaluation->failed, name));
+    g_hash_table_insert(evaluation->failed, (void *)name, GSIZE_TO_POINTER(nodes + 1));
 }
 
 /* Counts a child that failed only here, and has since run elsewhere without a crash. A failure on
@@ -35,12 +35,12 @@ static void count_failure(const char *name, uint32_t points, uint64_t since_ms, 
 static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *data)
 {
     struct evidence *evidence = data;
-    const struct child_record *child = state_child(evidence->judgement->state, name);
+    const struct child_record *child = state_child(evidence->evaluation->state, name);
     bool runs_elsewhere = child != NULL && child->node != NULL &&
                           strcmp(child->node, evidence->node) != 0 &&
                           child->state == BROOD__CHILD_STATE__RUNNING && child->incarnation == 1;
     if (!runs_elsewhere || points < BAD_NODE_POINTS || since_ms < BAD_NODE_PROOF_MS ||
-        GPOINTER_TO_SIZE(g_hash_table_lookup(evidence->judgement->failed, name)) > 1) {
+        GPOINTER_TO_SIZE(g_hash_table_lookup(evidence->evaluation->failed, name)) > 1) {
         return;
     }
     if (evidence->names != NULL && evidence->children < BAD_NODE_CHILDREN)
@@ -48,79 +48,81 @@ static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *da
     evidence->children += 1;
 }
 
-static unsigned count_evidence(const struct judgement *judgement, const struct node_record *node,
+static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node,
                                GString *names)
 {
-    struct evidence evidence = {.judgement = judgement, .node = node->name, .names = names};
-    state_each_penalty(judgement->state, node->name, judgement->at_ms, weigh, &evidence);
+    struct evidence evidence = {.evaluation = evaluation, .node = node->name, .names = names};
+    state_each_penalty(evaluation->state, node->name, evaluation->at_ms, weigh, &evidence);
     return evidence.children;
 }
 
 /* A hanging agent starts and stops nothing. */
-static const struct agent_trouble *find_hanging(const struct judgement *judgement,
-                                                const struct node_record *node)
+static const struct agent_stall *find_hanging(const struct evaluation *evaluation,
+                                              const struct node_record *node)
 {
-    const struct agent_trouble *trouble =
-        judgement->leases != NULL ? leases_trouble(judgement->leases, node->name, node->session)
-                                  : NULL;
-    return trouble != NULL && trouble->stalled_ms >= HANGING_NODE_MS ? trouble : NULL;
+    const struct agent_stall *stall =
+        evaluation->leases != NULL ? leases_stall(evaluation->leases, node->name, node->session)
+                                   : NULL;
+    return stall != NULL && stall->stalled_ms >= HANGING_NODE_MS ? stall : NULL;
 }
 
 /* After an election, the new leader does not know yet whether the agent still hangs. */
-static bool may_hang(const struct judgement *judgement, const struct node_record *node)
+static bool may_hang(const struct evaluation *evaluation, const struct node_record *node)
 {
-    return judgement->leases != NULL &&
-           !leases_has_heard(judgement->leases, node->name, node->session);
+    return evaluation->leases != NULL &&
+           !leases_has_heard(evaluation->leases, node->name, node->session);
 }
 
-static void judge(struct judgement *judgement, const struct node_record *node)
+static void evaluate(struct evaluation *evaluation, const struct node_record *node)
 {
     if (node->state != BROOD__NODE_STATE__NODE_READY) return;
-    const struct agent_trouble *hanging = find_hanging(judgement, node);
+    const struct agent_stall *hanging = find_hanging(evaluation, node);
     if (hanging != NULL) {
         if (node->aside_reason == NULL) {
-            judgement->aside += 1;
-            commands_add_node_change(judgement->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-                                     agent_trouble_describe(hanging));
+            evaluation->aside += 1;
+            commands_add_node_change(evaluation->commands, node,
+                                     BROOD__NODE_CHANGE__KIND__SET_ASIDE,
+                                     agent_stall_describe(hanging));
         }
         return;
     }
     if (node->aside_reason != NULL) {
-        uint32_t points = state_node_penalty(judgement->state, node->name, NULL, judgement->at_ms);
-        if (points < GOOD_NODE_POINTS && !may_hang(judgement, node))
-            commands_add_node_change(judgement->commands, node, BROOD__NODE_CHANGE__KIND__TAKE_BACK,
-                                     NULL);
+        uint32_t points =
+            state_node_penalty(evaluation->state, node->name, NULL, evaluation->at_ms);
+        if (points < GOOD_NODE_POINTS && !may_hang(evaluation, node))
+            commands_add_node_change(evaluation->commands, node,
+                                     BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
         return;
     }
-    if (2 * (judgement->aside + judgement->bad) > judgement->ready) return;
-    if (judgement->bad == 0) return;
+    if (2 * (evaluation->aside + evaluation->bad) > evaluation->ready) return;
+    if (evaluation->bad == 0) return;
     g_autoptr(GString) names = g_string_new(NULL);
-    unsigned children = count_evidence(judgement, node, names);
+    unsigned children = count_evidence(evaluation, node, names);
     if (children < BAD_NODE_CHILDREN) return;
     commands_add_node_change(
-        judgement->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
+        evaluation->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
         g_strdup_printf("%u children failed here lately and run elsewhere (%s%s): "
                         "nothing new is placed here for a while",
                         children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
 }
 
-void bad_nodes_judge(const struct state *state, const struct leases *leases, uint64_t at_ms,
-                     GPtrArray *commands)
+void bad_nodes_evaluate(const struct state *state, const struct leases *leases, uint64_t at_ms,
+                        GPtrArray *commands)
 {
-    struct judgement judgement = {
+    struct evaluation evaluation = {
         .state = state, .leases = leases, .at_ms = at_ms, .commands = commands};
-    judgement.failed = g_hash_table_new(g_str_hash, g_str_equal);
+    evaluation.failed = g_hash_table_new(g_str_hash, g_str_equal);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (at.has_penalties)
-            state_each_penalty(state, at.node->name, at_ms, count_failure, &judgement);
+            state_each_penalty(state, at.node->name, at_ms, count_failure, &evaluation);
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         if (at.node->state != BROOD__NODE_STATE__NODE_READY) continue;
-        judgement.ready += 1;
-        if (at.node->aside_reason != NULL) judgement.aside += 1;
+        evaluation.ready += 1;
+        if (at.node->aside_reason != NULL) evaluation.aside += 1;
         else if (at.has_penalties)
-            judgement.bad += count_evidence(&judgement, at.node, NULL) >= BAD_NODE_CHILDREN;
+            evaluation.bad += count_evidence(&evaluation, at.node, NULL) >= BAD_NODE_CHILDREN;
     }
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        judge(&judgement, at.node);
-    g_hash_table_unref(judgement.failed);
+        evaluate(&evaluation, at.node);
+    g_hash_table_unref(evaluation.failed);
 }

@@ -12,10 +12,10 @@
 #define HANGING_NODE_MS 3000    /* or when its agent's main loop stalls this long */
 #define GOOD_NODE_POINTS 16     /* it is taken back below this total */
 
-/* Appends commands (commands.h). `leases` has the trouble that agents report, and may be NULL.
+/* Appends commands (commands.h). `leases` has the stalls that agents report, and may be NULL.
  * `at_ms` is wall-clock time. If more than half of the ready nodes look bad, the cause is probably
  * elsewhere, and none is set aside for failures. Cost: O(nodes + penalties). */
-void bad_nodes_judge(const struct state *state, const struct leases *leases, uint64_t at_ms,
-                     GPtrArray *commands);
+void bad_nodes_evaluate(const struct state *state, const struct leases *leases, uint64_t at_ms,
+                        GPtrArray *commands);
 
 #endif

@@ -71,7 +71,7 @@ static GPtrArray *distinct(Brood__ServerSelf *self, Brood__ServerSelf *const *ot
     return found;
 }
 
-static void take_members(Brood__ServerSelf *self, const GPtrArray *found)
+static void set_members(Brood__ServerSelf *self, const GPtrArray *found)
 {
     self->n_members = found->len;
     self->members = g_new0(Brood__Server *, found->len);
@@ -153,7 +153,7 @@ static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool wri
                   other->id);
 }
 
-/* Returns REFUSE, JOIN or WAIT. A refusal because of any answer wins. */
+/* Returns REFUSE, JOIN or WAIT. A refusal because of any response wins. */
 static enum bootstrap_decision find_conflict(const Brood__ServerSelf *self, bool written,
                                              bool joins, Brood__ServerSelf *const *others,
                                              size_t count, char *reason, size_t size)
@@ -199,7 +199,7 @@ static enum bootstrap_decision agree(Brood__ServerSelf *self, const GPtrArray *f
                                      size_t size)
 {
     Brood__ServerSelf proposal = BROOD__SERVER_SELF__INIT;
-    take_members(&proposal, found);
+    set_members(&proposal, found);
     if (compare_with_all(&proposal, found, reason, size) == BOOTSTRAP_REFUSE) {
         free_members(&proposal);
         return BOOTSTRAP_REFUSE;

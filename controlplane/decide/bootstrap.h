@@ -1,4 +1,4 @@
-/* bootstrap.h — how the first servers of a cluster agree on who they are. Pure: answers in,
+/* bootstrap.h — how the first servers of a cluster agree on who they are. Pure: responses in,
  * decision out.
  *
  * Every first server has the same flags but its own id and addresses. Each keeps a document
@@ -19,18 +19,18 @@
 #define BOOTSTRAP_INITIALISED "initialised"
 
 enum bootstrap_decision {
-    BOOTSTRAP_WAIT,    /* ask again */
+    BOOTSTRAP_WAIT,    /* query again */
     BOOTSTRAP_PREPARE, /* write this server's document to disk */
     BOOTSTRAP_AGREE,   /* write `self->members` down: all that were expected are found */
     BOOTSTRAP_START,   /* all show the same members: start with them */
-    BOOTSTRAP_JOIN,    /* the cluster runs without this server: ask to be added to it */
+    BOOTSTRAP_JOIN,    /* the cluster runs without this server: request to be added to it */
     BOOTSTRAP_REFUSE,  /* never start: `reason` */
 };
 
 /* Decides the next step. `self` is this server's document; `written` says that it is on disk, with
  * its members. A server joins instead of bootstrapping if `expect` is 0, or if its document has a
- * directory token from an earlier attempt to join. `others` are the latest answers, in any order;
- * duplicates, our own answer and incomplete documents are ignored. BOOTSTRAP_AGREE fills
+ * directory token from an earlier attempt to join. `others` are the latest responses, in any order;
+ * duplicates, our own response and incomplete documents are ignored. BOOTSTRAP_AGREE fills
  * self->members, which the message then owns. */
 enum bootstrap_decision bootstrap_decide(Brood__ServerSelf *self, bool written, unsigned expect,
                                          Brood__ServerSelf *const *others, size_t count,

@@ -1,10 +1,11 @@
 #include "controlplane/decide/disk_reserve.h"
 #include <glib.h>
 
-uint64_t disk_reserve_bytes(int64_t asked, uint64_t total_bytes, uint64_t snapshot_bytes)
+uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t snapshot_bytes)
 {
-    if (asked == 0) return 0;
-    uint64_t bytes = asked > 0 ? (uint64_t)asked : MIN(DISK_RESERVE_DEFAULT_BYTES, total_bytes / 4);
+    if (configured == 0) return 0;
+    uint64_t bytes =
+        configured > 0 ? (uint64_t)configured : MIN(DISK_RESERVE_DEFAULT_BYTES, total_bytes / 4);
     return bytes + snapshot_bytes;
 }
 

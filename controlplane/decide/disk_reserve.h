@@ -23,9 +23,9 @@ enum disk_level {
                   * hands over */
 };
 
-/* `asked` is --disk-reserve, or DISK_RESERVE_DEFAULT; 0 disables the reserve. Adds room for one
- * more snapshot. */
-uint64_t disk_reserve_bytes(int64_t asked, uint64_t total_bytes, uint64_t snapshot_bytes);
+/* `configured` is --disk-reserve, or DISK_RESERVE_DEFAULT; 0 disables the reserve. Adds room for
+ * one more snapshot. */
+uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t snapshot_bytes);
 /* With hysteresis: leaving a level takes a sixteenth more than its threshold. */
 enum disk_level disk_level_next(enum disk_level level, uint64_t reserve_bytes, uint64_t free_bytes);
 /* Whether a command of this kind is accepted at this level. */

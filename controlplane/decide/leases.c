@@ -8,15 +8,15 @@ struct lease {
     uint64_t session, granted_ms;
     uint64_t heard_ms; /* the last renewal that this leader saw, or 0 */
     int64_t lease_ms;
-    bool over; /* leases_look has reported it */
-    struct agent_trouble trouble;
+    bool over; /* leases_each has reported it */
+    struct agent_stall stall;
 };
 
 struct leases {
     GPtrArray *items; /* owns them */
     GHashTable *by_node;
     int64_t lease_ms, kill_budget_ms;
-    uint64_t looked_ms;
+    uint64_t ticked_ms;
     uint64_t first_silence_ms; /* no lease turns silent before */
 };
 
@@ -53,7 +53,7 @@ void leases_clear(struct leases *leases)
 {
     g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
-    leases->looked_ms = leases->first_silence_ms = 0;
+    leases->ticked_ms = leases->first_silence_ms = 0;
 }
 
 static struct lease *find(const struct leases *leases, const char *node)
@@ -80,7 +80,7 @@ void leases_grant(struct leases *leases, const char *node, uint64_t session, uin
     uint64_t old_end = lease->granted_ms + (uint64_t)lease->lease_ms;
     if (lease->session != session) {
         lease->heard_ms = 0;
-        lease->trouble = (struct agent_trouble){.stalled_ms = 0};
+        lease->stall = (struct agent_stall){.stalled_ms = 0};
     }
     lease->session = session;
     lease->over = false;
@@ -99,21 +99,20 @@ bool leases_renew(struct leases *leases, const char *node, uint64_t session, uin
     return true;
 }
 
-void leases_note_trouble(struct leases *leases, const char *node, uint64_t session,
-                         const struct agent_trouble *trouble)
+void leases_note_stall(struct leases *leases, const char *node, uint64_t session,
+                       const struct agent_stall *stall)
 {
     struct lease *lease = find(leases, node);
-    if (lease != NULL && lease->session == session) lease->trouble = *trouble;
+    if (lease != NULL && lease->session == session) lease->stall = *stall;
 }
 
-const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
-                                           uint64_t session)
+const struct agent_stall *leases_stall(const struct leases *leases, const char *node,
+                                       uint64_t session)
 {
     const struct lease *lease = find(leases, node);
     bool known = lease != NULL && lease->session == session;
-    return known && (lease->trouble.stalled_ms > 0 || lease->trouble.waited_ms > 0)
-               ? &lease->trouble
-               : NULL;
+    return known && (lease->stall.stalled_ms > 0 || lease->stall.waited_ms > 0) ? &lease->stall
+                                                                                : NULL;
 }
 
 bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session)
@@ -122,16 +121,16 @@ bool leases_has_heard(const struct leases *leases, const char *node, uint64_t se
     return lease != NULL && lease->session == session && lease->heard_ms != 0;
 }
 
-char *agent_trouble_describe(const struct agent_trouble *trouble)
+char *agent_stall_describe(const struct agent_stall *stall)
 {
-    const char *what = trouble->waits_for;
-    if (trouble->stalled_ms > 0) {
+    const char *what = stall->waits_for;
+    if (stall->stalled_ms > 0) {
         return g_strdup_printf("its agent hangs%s%s: nothing is started or stopped here, what runs "
                                "goes on",
                                what[0] != '\0' ? ", " : "", what);
     }
     return g_strdup_printf("%s takes %" G_GINT64_FORMAT " s already", what,
-                           trouble->waited_ms / 1000);
+                           stall->waited_ms / 1000);
 }
 
 void leases_forget(struct leases *leases, const char *node)
@@ -172,15 +171,15 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
 
 void leases_tick(struct leases *leases, uint64_t now_ms)
 {
-    bool jumped = leases->looked_ms != 0 && now_ms > leases->looked_ms + JUMP_MS;
-    leases->looked_ms = now_ms;
+    bool jumped = leases->ticked_ms != 0 && now_ms > leases->ticked_ms + JUMP_MS;
+    leases->ticked_ms = now_ms;
     for (guint i = 0; jumped && i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         if (!lease->over) lease->granted_ms = now_ms;
     }
 }
 
-void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)
+void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)
 {
     leases_tick(leases, now_ms);
     leases->first_silence_ms = UINT64_MAX;
@@ -207,7 +206,7 @@ bool leases_all_run(const struct leases *leases, uint64_t now_ms)
 
 #define MISSING_MIN 3
 
-bool brake_look(struct brake *brake, uint64_t now_ms, const struct brake_count *count)
+bool brake_tick(struct brake *brake, uint64_t now_ms, const struct brake_count *count)
 {
     g_assert(count->missing <= count->nodes);
     bool mass = count->missing >= MISSING_MIN && 2 * count->missing > count->nodes;
@@ -225,7 +224,7 @@ bool brake_look(struct brake *brake, uint64_t now_ms, const struct brake_count *
 
 /* ---- the era watch */
 
-bool era_watch_look(struct era_watch *watch, const struct state *state, uint64_t now_ms)
+bool era_watch_tick(struct era_watch *watch, const struct state *state, uint64_t now_ms)
 {
     struct era era = state_era(state);
     struct cluster_settings settings = state_settings(state);

@@ -29,26 +29,26 @@ void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budg
 void leases_clear(struct leases *leases);
 /* A node's session was granted a lease at `now_ms` (or may have been, by the former leader). */
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
-/* The same for a renewal. Fails once leases_look has reported the lease as over: the leader acts on
+/* The same for a renewal. Fails once leases_each has reported the lease as over: the leader acts on
  * that, so the lease must not revive. The node has to register again. */
 bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
 void leases_forget(struct leases *leases, const char *node);
 
 /* What an agent reported with its last renewal. A hanging agent still renews its lease. */
-struct agent_trouble {
+struct agent_stall {
     int64_t stalled_ms; /* how long its main loop has been stalled, or 0 */
     int64_t waited_ms;  /* how long it has waited for `waits_for`, or 0 */
     char waits_for[128];
 };
-void leases_note_trouble(struct leases *leases, const char *node, uint64_t session,
-                         const struct agent_trouble *trouble);
-/* NULL if there is no trouble, or the session is unknown. Borrowed until the lease changes. */
-const struct agent_trouble *leases_trouble(const struct leases *leases, const char *node,
-                                           uint64_t session);
+void leases_note_stall(struct leases *leases, const char *node, uint64_t session,
+                       const struct agent_stall *stall);
+/* NULL if there is no stall, or the session is unknown. Borrowed until the lease changes. */
+const struct agent_stall *leases_stall(const struct leases *leases, const char *node,
+                                       uint64_t session);
 /* In a sentence, for g_free. */
-char *agent_trouble_describe(const struct agent_trouble *trouble);
+char *agent_stall_describe(const struct agent_stall *stall);
 
-/* Has this leader heard the session's agent itself? Before that it knows nothing of its trouble. */
+/* Has this leader heard the session's agent itself? Before that it knows nothing of its stalls. */
 bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session);
 
 /* When the session's lease is over for the leader; 0 if unknown. */
@@ -62,13 +62,13 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
 enum lease_state { LEASE_RUNS, LEASE_SILENT, LEASE_OVER };
 typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_state state,
                               void *data);
-/* Call on every tick of the loop, even when leases_look cannot be called. After a gap between ticks
+/* Call on every tick of the loop, even when leases_each cannot be called. After a gap between ticks
  * (the process was paused, or the machine slept), every lease counts as granted now, because
  * renewals may be waiting unread. Waiting for a commit is not such a gap, and extends no lease. */
 void leases_tick(struct leases *leases, uint64_t now_ms);
-/* Tells the state of every lease at `now_ms`. It is a tick too. */
-void leases_look(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
-/* True only if every lease ran at the last leases_look, and still runs. O(1). */
+/* Visits every lease at `now_ms`. It is a tick too. */
+void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
+/* True only if every lease ran at the last leases_each, and still runs. O(1). */
 bool leases_all_run(const struct leases *leases, uint64_t now_ms);
 
 /* ---- The brake holds back moves when many nodes are lost at once.
@@ -95,7 +95,7 @@ struct brake_count {
 };
 
 /* Whether moves are held at `now_ms`. */
-bool brake_look(struct brake *brake, uint64_t now_ms, const struct brake_count *count);
+bool brake_tick(struct brake *brake, uint64_t now_ms, const struct brake_count *count);
 
 /* ---- The era watch decides when an era that has begun with an older copy (raft_fsm/era.h) is
  * settled: once this leader has led for longer than any lease that was granted before. */
@@ -106,6 +106,6 @@ struct era_watch {
 };
 
 /* Call on each tick; a new leader starts with a zeroed watch. True: propose SettleEra. */
-bool era_watch_look(struct era_watch *watch, const struct state *state, uint64_t now_ms);
+bool era_watch_tick(struct era_watch *watch, const struct state *state, uint64_t now_ms);
 
 #endif

@@ -21,7 +21,7 @@ static bool is_leaving(const struct membership_view *view, uint64_t id)
     return server != NULL && server->leaving;
 }
 
-/* Counts the voters except `without`, and in `live` those that answer. */
+/* Counts the voters except `without`, and in `live` those that respond. */
 static unsigned count_voters(const struct membership_view *view, uint64_t without, unsigned *live)
 {
     unsigned voters = 0;
@@ -48,7 +48,7 @@ static bool keeps_quorum(const struct membership_view *view, uint64_t id)
     return !is_voter(view, id) || (voters > 0 && live > voters / 2);
 }
 
-/* A voter that does not answer and is to stay; 0: none. */
+/* A voter that does not respond and is to stay; 0: none. */
 static uint64_t find_silent_voter(const struct membership_view *view)
 {
     for (size_t i = 0; i < view->peer_count; i++) {
@@ -68,7 +68,7 @@ static struct membership_step step(enum membership_action action, uint64_t id)
     return (struct membership_step){.action = action, .id = id};
 }
 
-/* The most up-to-date voter, to take over as leader; 0 if none answers. */
+/* The most up-to-date voter, to take over as leader; 0 if none responds. */
 static uint64_t find_successor(const struct membership_view *view)
 {
     const struct membership_peer *successor = NULL;
@@ -122,7 +122,7 @@ struct membership_step membership_next(const struct membership_view *view)
     return found;
 }
 
-/* ---- what may be asked for */
+/* ---- what may be requested */
 
 /* One change at a time: fails if another server is joining or leaving. A joining server waits for
  * the removal of a silent voter, so it must not block that removal. */
@@ -207,6 +207,6 @@ bool membership_may_replace(const struct membership_view *view, uint64_t id, uin
                          "server %" G_GUINT64_FORMAT " leads: its files are not lost", replaces);
     }
     if (membership_may_remove(view, replaces, fault)) return true;
-    fault->retryable = true; /* others may answer later */
+    fault->retryable = true; /* others may respond later */
     return false;
 }

@@ -56,7 +56,7 @@ struct membership_step {
 struct membership_step membership_next(const struct membership_view *view);
 
 /* May this server be added, or removed, now? False with the fault; the state's own reasons (a used
- * id, an unknown one) are not looked at. */
+ * id, an unknown one) are not checked. */
 bool membership_may_add(const struct membership_view *view, uint64_t id, struct fault *fault);
 /* `replaces`: the server whose place it takes, because that has lost its files; 0: none. */
 bool membership_may_replace(const struct membership_view *view, uint64_t id, uint64_t replaces,

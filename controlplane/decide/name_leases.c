@@ -15,8 +15,8 @@ struct name_leases {
     GHashTable *by_name; /* name → lease; its order is never used */
     GTree *due;          /* the same, by (due_ms, name) */
     uint64_t seen_index; /* the newest refresh seen */
-    uint64_t looked_ms;
-    uint64_t late_ms; /* what gaps between the looks have added to every lease */
+    uint64_t ticked_ms;
+    uint64_t late_ms; /* what gaps between the ticks have added to every lease */
 };
 
 static int compare_due(const void *a, const void *b, void *data)
@@ -54,7 +54,7 @@ void name_leases_clear(struct name_leases *leases)
 {
     g_tree_remove_all(leases->due);
     g_hash_table_remove_all(leases->by_name);
-    leases->seen_index = leases->looked_ms = leases->late_ms = 0;
+    leases->seen_index = leases->ticked_ms = leases->late_ms = 0;
 }
 
 static void set_due(struct name_leases *leases, struct lease *lease, uint64_t due_ms)
@@ -64,15 +64,15 @@ static void set_due(struct name_leases *leases, struct lease *lease, uint64_t du
     g_tree_insert(leases->due, lease, lease);
 }
 
-struct look {
+struct tick {
     struct name_leases *leases;
     uint64_t now_ms; /* less what the gaps have taken */
 };
 
-static bool take_note(const struct name_record *record, uint64_t refreshed_index, void *data)
+static bool note_refresh(const struct name_record *record, uint64_t refreshed_index, void *data)
 {
-    const struct look *look = data;
-    struct name_leases *leases = look->leases;
+    const struct tick *tick = data;
+    struct name_leases *leases = tick->leases;
     struct lease *lease = g_hash_table_lookup(leases->by_name, record->name);
     if (lease == NULL) {
         lease = g_new0(struct lease, 1);
@@ -80,7 +80,7 @@ static bool take_note(const struct name_record *record, uint64_t refreshed_index
         g_hash_table_insert(leases->by_name, lease->name, lease);
     }
     lease->refreshed_index = refreshed_index;
-    set_due(leases, lease, look->now_ms + (uint64_t)record->spec->ttl_ms);
+    set_due(leases, lease, tick->now_ms + (uint64_t)record->spec->ttl_ms);
     leases->seen_index = refreshed_index;
     return true;
 }
@@ -94,19 +94,19 @@ static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
     expire->items[expire->n_items++] = item;
 }
 
-void name_leases_look(struct name_leases *leases, const struct state *state, uint64_t now_ms,
+void name_leases_tick(struct name_leases *leases, const struct state *state, uint64_t now_ms,
                       GPtrArray *commands)
 {
-    uint64_t gap_ms = leases->looked_ms != 0 ? now_ms - leases->looked_ms : 0;
+    uint64_t gap_ms = leases->ticked_ms != 0 ? now_ms - leases->ticked_ms : 0;
     if (gap_ms > JUMP_MS) leases->late_ms += gap_ms;
-    leases->looked_ms = now_ms;
-    struct look look = {.leases = leases, .now_ms = now_ms - leases->late_ms};
-    state_each_refreshed(state, leases->seen_index, take_note, &look);
+    leases->ticked_ms = now_ms;
+    struct tick tick = {.leases = leases, .now_ms = now_ms - leases->late_ms};
+    state_each_refreshed(state, leases->seen_index, note_refresh, &tick);
     Brood__Command *command = NULL;
     for (;;) {
         GTreeNode *first = g_tree_node_first(leases->due);
         struct lease *lease = first != NULL ? g_tree_node_key(first) : NULL;
-        if (lease == NULL || lease->due_ms > look.now_ms) break;
+        if (lease == NULL || lease->due_ms > tick.now_ms) break;
         if (state_name(state, lease->name) == NULL) { /* given up, or expired by now */
             g_tree_remove(leases->due, lease);
             g_hash_table_remove(leases->by_name, lease->name);
@@ -114,6 +114,6 @@ void name_leases_look(struct name_leases *leases, const struct state *state, uin
         }
         if (command == NULL) command = commands_add(commands, BROOD__COMMAND__KIND_EXPIRE_NAMES);
         add_item(command->expire_names, lease);
-        set_due(leases, lease, look.now_ms + TRY_AGAIN_MS);
+        set_due(leases, lease, tick.now_ms + TRY_AGAIN_MS);
     }
 }

@@ -18,7 +18,7 @@ void name_leases_clear(struct name_leases *leases);
  * command cites each name's last refresh, so a later one wins. Call about every 100 ms. A long gap
  * between calls extends every ttl, because refreshes may be waiting unread. Cost: O(refreshed +
  * due). */
-void name_leases_look(struct name_leases *leases, const struct state *state, uint64_t now_ms,
+void name_leases_tick(struct name_leases *leases, const struct state *state, uint64_t now_ms,
                       GPtrArray *commands);
 
 #endif

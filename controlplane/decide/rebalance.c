@@ -74,7 +74,7 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
         return true;
     }
     if (child->node == NULL) return false;
-    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never asked to */
+    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never requested to */
         return !rebalance_is_leaving(child) && took_ms > BEGIN_MAX_MS;
     return child->state != BROOD__CHILD_STATE__STARTING;
 }
@@ -148,7 +148,7 @@ static bool refill_queue(struct rebalance *rebalance, const struct state *state)
     return any || !pass_over;
 }
 
-void rebalance_look(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
+void rebalance_tick(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
                     GPtrArray *commands)
 {
     uint64_t request_index = state_rebalance_index(state);

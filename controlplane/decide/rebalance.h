@@ -16,7 +16,7 @@
  * O(children), plus a bounded number of node checks. */
 struct rebalance_moves {
     GPtrArray *moves; /* Brood__Move * */
-    char *after;      /* where to go on; NULL: all was looked at */
+    char *after;      /* where to go on; NULL: all was examined */
     bool cut_short;   /* there may be more than these, for another reason */
 };
 struct rebalance_moves *rebalance_moves_new(const struct state *state, const char *after,
@@ -38,7 +38,7 @@ void rebalance_free(struct rebalance *rebalance);
 void rebalance_clear(struct rebalance *rebalance);
 /* Appends the moves to begin now, or the command that ends the rebalance (commands.h). `now_ms` is
  * monotonic. Call about every 100 ms, but not while its earlier commands are in flight. */
-void rebalance_look(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
+void rebalance_tick(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
                     GPtrArray *commands);
 
 #endif

@@ -8,13 +8,13 @@
 
 /* The most node checks for constrained children in one search: a few milliseconds of the loop
  * thread. */
-#define LOOKS_MAX 50000
+#define COMPARISONS_MAX 50000
 
 struct place {
     const struct node_record *node;
     size_t children;    /* after the moves in flight and those found so far */
-    GPtrArray *movable; /* const struct child_record *; NULL: not asked for yet */
-    guint next;         /* of these: the first that has not been looked at */
+    GPtrArray *movable; /* const struct child_record *; NULL: not fetched yet */
+    guint next;         /* of these: the first that has not been examined */
     bool done;          /* it has none to give */
 };
 
@@ -25,7 +25,7 @@ struct search {
     GHashTable *moved;   /* names that have a move */
     struct rebalance_moves *result;
     GHashTable *but; /* names that are left alone; NULL: none */
-    size_t limit, looks;
+    size_t limit, comparisons;
 };
 
 static void place_free(void *data)
@@ -94,8 +94,8 @@ static bool add_movable(const struct child_record *child, void *data)
 
 /* ------------------------------------------------------------------ one child */
 
-/* A child that is looked at, with what its spec says. */
-struct look {
+/* A child that is examined, with what its spec says. */
+struct mover {
     const struct child_record *child;
     const Brood__ChildSpec *spec; /* NULL: nothing about its placement */
     Brood__Placement__Strategy strategy;
@@ -104,32 +104,33 @@ struct look {
 };
 
 /* How many of the child's preferences the node meets; -1 if it breaks a constraint. */
-static int fitness(const struct look *look, const struct place *place)
+static int fitness(const struct mover *mover, const struct place *place)
 {
     const char *constraint = NULL;
-    const char *refusal = state_node_refuses(place->node, look->spec, &constraint);
+    const char *refusal = state_node_refuses(place->node, mover->spec, &constraint);
     if (refusal != NULL && constraint != NULL) return -1;
-    return (int)scheduler_preferred(place->node, look->spec);
+    return (int)scheduler_preferred(place->node, mover->spec);
 }
 
-static bool is_open(const struct search *search, const struct look *look, const struct place *place)
+static bool is_open(const struct search *search, const struct mover *mover,
+                    const struct place *place)
 {
     const char *node = place->node->name;
-    if (state_node_refuses(place->node, look->spec, NULL) != NULL ||
-        node_is_too_old(place->node, look->child->spec->level) ||
+    if (state_node_refuses(place->node, mover->spec, NULL) != NULL ||
+        node_is_too_old(place->node, mover->child->spec->level) ||
         place->children >= LIMIT_NODE_CHILDREN ||
-        state_node_penalty(search->state, node, look->child->name, state_at_ms(search->state)) >
+        state_node_penalty(search->state, node, mover->child->name, state_at_ms(search->state)) >
             0) {
         return false;
     }
-    if (look->apart == NULL) return true;
-    if (g_hash_table_contains(look->apart, node)) return false;
+    if (mover->apart == NULL) return true;
+    if (g_hash_table_contains(mover->apart, node)) return false;
     for (guint i = 0; i < search->result->moves->len; i++) { /* children that will arrive there */
         const Brood__Move *move = g_ptr_array_index(search->result->moves, i);
         const struct child_record *other = state_child(search->state, move->name);
         if (strcmp(move->to, node) != 0) continue;
-        for (size_t j = 0; j < look->spec->placement->n_apart_from; j++)
-            if (apart_names(look->spec->placement->apart_from[j], other)) return false;
+        for (size_t j = 0; j < mover->spec->placement->n_apart_from; j++)
+            if (apart_names(mover->spec->placement->apart_from[j], other)) return false;
     }
     return true;
 }
@@ -144,41 +145,41 @@ static int compare_load(const struct place *a, size_t more_a, const struct place
 
 /* Whether `to` is strictly better than `from`. Only such moves are made, so a rebalance
  * terminates. */
-static bool improves(const struct look *look, const struct place *from, const struct place *to)
+static bool improves(const struct mover *mover, const struct place *from, const struct place *to)
 {
-    int was = fitness(look, from), would_be = fitness(look, to);
+    int was = fitness(mover, from), would_be = fitness(mover, to);
     if (would_be != was) return would_be > was;
-    switch (look->strategy) {
+    switch (mover->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
-        return scheduler_ring_score(look->child->name, to->node) >
-               scheduler_ring_score(look->child->name, from->node);
+        return scheduler_ring_score(mover->child->name, to->node) >
+               scheduler_ring_score(mover->child->name, from->node);
     case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(to, 0, from, 0) > 0;
-    default: return !look->only_fit && compare_load(from, 0, to, 1) > 0;
+    default: return !mover->only_fit && compare_load(from, 0, to, 1) > 0;
     }
 }
 
-static bool is_better(const struct look *look, const struct place *a, const struct place *b)
+static bool is_better(const struct mover *mover, const struct place *a, const struct place *b)
 {
-    int left = fitness(look, a), right = fitness(look, b);
+    int left = fitness(mover, a), right = fitness(mover, b);
     if (left != right) return left > right;
-    switch (look->strategy) {
+    switch (mover->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
-        return scheduler_ring_score(look->child->name, a->node) >
-               scheduler_ring_score(look->child->name, b->node);
+        return scheduler_ring_score(mover->child->name, a->node) >
+               scheduler_ring_score(mover->child->name, b->node);
     case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(a, 0, b, 0) > 0;
     default: return compare_load(a, 1, b, 1) < 0;
     }
 }
 
-static struct place *find_target(const struct search *search, const struct look *look,
+static struct place *find_target(const struct search *search, const struct mover *mover,
                                  const struct place *from)
 {
     struct place *best = NULL;
     for (guint i = 0; i < search->places->len; i++) {
         struct place *place = g_ptr_array_index(search->places, i);
-        if (place == from || !improves(look, from, place) || !is_open(search, look, place))
+        if (place == from || !improves(mover, from, place) || !is_open(search, mover, place))
             continue;
-        if (best == NULL || is_better(look, place, best)) best = place;
+        if (best == NULL || is_better(mover, place, best)) best = place;
     }
     return best;
 }
@@ -201,17 +202,17 @@ static bool try_child(struct search *search, const struct child_record *child, s
                       bool only_fit)
 {
     struct arena arena;
-    struct look look = {.child = child, .only_fit = only_fit};
+    struct mover mover = {.child = child, .only_fit = only_fit};
     if (g_hash_table_contains(search->moved, child->name)) return false;
     arena_begin(&arena);
     if (child->spec->constrained) {
-        look.spec = spec_unpack_in(child->spec, &arena.allocator);
-        if (look.spec->placement != NULL) look.strategy = look.spec->placement->strategy;
+        mover.spec = spec_unpack_in(child->spec, &arena.allocator);
+        if (mover.spec->placement != NULL) mover.strategy = mover.spec->placement->strategy;
     }
-    if (child->spec->apart) look.apart = state_apart_nodes(search->state, child->name, look.spec);
-    struct place *to = find_target(search, &look, from);
+    if (child->spec->apart) mover.apart = state_apart_nodes(search->state, child->name, mover.spec);
+    struct place *to = find_target(search, &mover, from);
     if (to != NULL) add_move(search, child, from, to);
-    if (look.apart != NULL) g_hash_table_unref(look.apart);
+    if (mover.apart != NULL) g_hash_table_unref(mover.apart);
     arena_end(&arena);
     return to != NULL;
 }
@@ -229,8 +230,8 @@ static bool visit_constrained(const struct child_record *child, void *data)
     struct search *search = data;
     if (!child->spec->constrained || !is_movable(search, child)) return true;
     try_child(search, child, g_hash_table_lookup(search->by_name, child->node), true);
-    search->looks += search->places->len;
-    if (search->looks < LOOKS_MAX && !is_full(search)) return true;
+    search->comparisons += search->places->len;
+    if (search->comparisons < COMPARISONS_MAX && !is_full(search)) return true;
     search->result->after = g_strdup(child->name);
     return false;
 }
@@ -270,11 +271,11 @@ static bool give_one(struct search *search, struct place *place)
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
         bool constrained = child->spec->constrained;
         if (g_hash_table_contains(search->moved, child->name)) continue;
-        if (constrained && search->looks >= LOOKS_MAX) {
+        if (constrained && search->comparisons >= COMPARISONS_MAX) {
             search->result->cut_short = true;
             continue;
         }
-        if (constrained) search->looks += search->places->len;
+        if (constrained) search->comparisons += search->places->len;
         if (try_child(search, child, place, false)) return true;
         /* If an unconstrained child has no target, neither have the others, unless its penalties
          * were the cause. */

@@ -10,8 +10,8 @@
 
 /* Up to this many unplaced children are retried whenever room may have appeared. If there are more,
  * they are retried once a second. */
-#define LOOKED_AT_ONCE 64
-#define LOOK_AGAIN_MS 1000
+#define RETRIED_AT_ONCE 64
+#define RETRY_MS 1000
 #define ROUND_ITEMS_MAX 500 /* every server applies a command in one turn */
 
 struct due {
@@ -26,11 +26,11 @@ struct reconciler {
     GHashTable *due_of;   /* name → its struct due */
     GHashTable *unplaced; /* records that fit nowhere; retried when room may have appeared */
     bool freed;           /* such a retry was put off */
-    uint64_t looked_ms;   /* the last delayed retry */
+    uint64_t retried_ms;  /* the last delayed retry */
     GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
     GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
     struct brake brake;
-    bool all_ready; /* every node with a lease was ready at the last look, and none has changed */
+    bool all_ready; /* every node with a lease was ready at the last tick, and none has changed */
 };
 
 static int compare_due(const void *a, const void *b, void *data)
@@ -174,7 +174,7 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
             list_child(reconciler, event->name);
         guint waiting = g_hash_table_size(reconciler->unplaced);
         if (waiting == 0 || !may_free_a_place(event)) return;
-        if (waiting <= LOOKED_AT_ONCE) list_unplaced(reconciler);
+        if (waiting <= RETRIED_AT_ONCE) list_unplaced(reconciler);
         else reconciler->freed = true;
     } else if (event->topic == BROOD__EVENT__TOPIC__NODE ||
                event->topic == BROOD__EVENT__TOPIC__CLUSTER) {
@@ -183,7 +183,7 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
     }
 }
 
-void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command)
+void reconciler_requeue(struct reconciler *reconciler, const Brood__Command *command)
 {
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN)
         for (size_t i = 0; i < command->assign->n_items; i++)
@@ -302,7 +302,7 @@ static void add_forget(GPtrArray *items, GPtrArray *commands)
     forget->items = (Brood__Forget__Item **)g_ptr_array_steal(items, NULL);
 }
 
-void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands)
+void reconciler_flush_reasons(struct reconciler *reconciler, GPtrArray *commands)
 {
     g_autoptr(GPtrArray) items = g_ptr_array_new();
     GHashTableIter iterator;
@@ -435,20 +435,20 @@ void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *s
     leases_tick(leases, now_ms);
     if (!waits && reconciler->all_ready && leases_all_run(leases, now_ms)) return;
     reconciler->all_ready = true;
-    leases_look(leases, now_ms, count_lease, &watch);
+    leases_each(leases, now_ms, count_lease, &watch);
     count_lost(&watch, (uint64_t)state_settings(state).lease_ms);
     bool was_held = reconciler->brake.until_ms != 0;
-    watch.held = brake_look(&reconciler->brake, now_ms, &watch.count);
-    leases_look(leases, now_ms, watch_lease, &watch);
-    bool look_again = reconciler->freed && now_ms >= reconciler->looked_ms + LOOK_AGAIN_MS;
-    if (look_again) {
+    watch.held = brake_tick(&reconciler->brake, now_ms, &watch.count);
+    leases_each(leases, now_ms, watch_lease, &watch);
+    bool retry = reconciler->freed && now_ms >= reconciler->retried_ms + RETRY_MS;
+    if (retry) {
         reconciler->freed = false;
-        reconciler->looked_ms = now_ms;
+        reconciler->retried_ms = now_ms;
     }
-    if (look_again || (was_held && !watch.held)) list_unplaced(reconciler);
+    if (retry || (was_held && !watch.held)) list_unplaced(reconciler);
 }
 
-/* --------------------------------------------------------------- questions */
+/* ---------------------------------------------------------------- queries */
 
 uint64_t reconciler_held_until_ms(const struct reconciler *reconciler)
 {

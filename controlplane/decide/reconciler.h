@@ -1,6 +1,6 @@
 /* reconciler.h — work list + state + leases + now → commands to propose. Pure.
  *
- * Cost follows what changed: children are looked at because an event named them, or because a time
+ * Cost follows what changed: children are examined because an event named them, or because a time
  * that they wait for has come. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_RECONCILER_H
 #define BROOD_CONTROLPLANE_DECIDE_RECONCILER_H
@@ -18,7 +18,7 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
 /* Adds the children that an event affects to the work list. */
 void reconciler_observe(struct reconciler *reconciler, const struct event *event);
 /* Adds the children of a proposed command again, since it may have been refused as stale. */
-void reconciler_look_again(struct reconciler *reconciler, const Brood__Command *command);
+void reconciler_requeue(struct reconciler *reconciler, const Brood__Command *command);
 
 /* Works through the work list and the children due at `at_ms` (wall clock), and appends commands
  * (commands.h). Stops when the list is empty, the commands are full, or `is_time_up`, which is
@@ -29,7 +29,7 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
 
 /* Appends one command with the reasons why children fit nowhere, as many as it holds. The caller
  * can delay this to batch them: a log entry per child would slow down other writes. */
-void reconciler_take_reasons(struct reconciler *reconciler, GPtrArray *commands);
+void reconciler_flush_reasons(struct reconciler *reconciler, GPtrArray *commands);
 /* Would they fill that command? */
 bool reconciler_has_many_reasons(const struct reconciler *reconciler);
 

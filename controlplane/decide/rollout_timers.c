@@ -3,7 +3,7 @@
 #include "controlplane/decide/commands.h"
 #include "raft_fsm/deployments/deployments.h"
 
-/* A longer gap between two looks does not count: a report of a crash may be waiting unread. */
+/* A longer gap between two ticks does not count: a report of a crash may be waiting unread. */
 #define GAP_MAX_MS 500
 
 /* When this leader first saw a revision. */
@@ -19,7 +19,7 @@ struct timer {
 
 struct rollout_timers {
     GHashTable *timers; /* number → struct timer */
-    uint64_t looked_ms;
+    uint64_t ticked_ms;
     uint64_t counted_ms; /* the time, without the gaps */
 };
 
@@ -74,17 +74,17 @@ static void note_watched(struct timer *timer, const struct deployment *deploymen
     timer->modify_index = deployment->head->modify_index;
 }
 
-struct look {
+struct tick {
     struct rollout_timers *timers;
     GPtrArray *commands;
 };
 
-static bool look_at(const struct deployment *deployment, void *data)
+static bool tick_deployment(const struct deployment *deployment, void *data)
 {
-    const struct look *look = data;
+    const struct tick *tick = data;
     const Brood__Deployment *head = deployment->head;
-    struct timer *timer = timer_of(look->timers, head->create_index);
-    uint64_t now_ms = look->timers->counted_ms, stable_index = 0;
+    struct timer *timer = timer_of(tick->timers, head->create_index);
+    uint64_t now_ms = tick->timers->counted_ms, stable_index = 0;
     if (timer->modify_index != head->modify_index) note_watched(timer, deployment, now_ms);
     if (timer->progress.index != deployment->progress_index)
         timer->progress = (struct mark){deployment->progress_index, now_ms};
@@ -97,7 +97,7 @@ static bool look_at(const struct deployment *deployment, void *data)
                 now_ms - timer->progress.seen_ms >= (uint64_t)head->update->deadline_ms;
     if (stable_index == 0 && !late) return true;
     Brood__DeploymentTimeout *timeout =
-        commands_add(look->commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
+        commands_add(tick->commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
     timeout->deployment = timer->number;
     MESSAGE_SET(timeout, stable_index, stable_index);
     if (late) MESSAGE_SET(timeout, deadline_index, timer->progress.index);
@@ -111,11 +111,11 @@ static gboolean has_ended(void *number, void *timer, void *state)
     return deployment == NULL || !deployment_is_active(deployment);
 }
 
-void rollout_timers_look(struct rollout_timers *timers, const struct state *state, uint64_t now_ms,
+void rollout_timers_tick(struct rollout_timers *timers, const struct state *state, uint64_t now_ms,
                          GPtrArray *commands)
 {
-    timers->counted_ms += MIN(now_ms - timers->looked_ms, GAP_MAX_MS);
-    timers->looked_ms = now_ms;
+    timers->counted_ms += MIN(now_ms - timers->ticked_ms, GAP_MAX_MS);
+    timers->ticked_ms = now_ms;
     g_hash_table_foreach_remove(timers->timers, has_ended, (void *)state);
-    state_each_active_deployment(state, look_at, &(struct look){timers, commands});
+    state_each_active_deployment(state, tick_deployment, &(struct tick){timers, commands});
 }

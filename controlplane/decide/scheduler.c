@@ -153,9 +153,9 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
 static bool is_better(const struct candidate *a, const struct candidate *b,
                       const struct child_record *child, Brood__Placement__Strategy strategy)
 {
-    bool a_asked = g_strcmp0(child->rare->move_to, a->node->name) == 0;
-    bool b_asked = g_strcmp0(child->rare->move_to, b->node->name) == 0;
-    if (a_asked != b_asked) return a_asked;
+    bool a_requested = g_strcmp0(child->rare->move_to, a->node->name) == 0;
+    bool b_requested = g_strcmp0(child->rare->move_to, b->node->name) == 0;
+    if (a_requested != b_requested) return a_requested;
     bool a_avoided = g_strcmp0(child->rare->avoid_node, a->node->name) == 0;
     bool b_avoided = g_strcmp0(child->rare->avoid_node, b->node->name) == 0;
     if (a_avoided != b_avoided) return b_avoided;
@@ -186,8 +186,9 @@ static const char *apart_from_chosen(const struct scheduler *scheduler,
     return NULL;
 }
 
-static void look(const struct scheduler *scheduler, struct candidate *candidate,
-                 const struct child_record *child, const Brood__ChildSpec *spec, GHashTable *apart)
+static void evaluate(const struct scheduler *scheduler, struct candidate *candidate,
+                     const struct child_record *child, const Brood__ChildSpec *spec,
+                     GHashTable *apart)
 {
     candidate->refusal = state_node_refuses(candidate->node, spec, &candidate->constraint);
     if (candidate->refusal == NULL && node_is_too_old(candidate->node, child->spec->level))
@@ -212,7 +213,7 @@ static void look(const struct scheduler *scheduler, struct candidate *candidate,
         candidate->refusal == NULL ? scheduler_preferred(candidate->node, spec) : 0;
 }
 
-/* Looks at every candidate; the best one, or NULL. Refusals borrow from `spec`. */
+/* Evaluates every candidate; the best one, or NULL. Refusals borrow from `spec`. */
 static struct candidate *find_best(struct scheduler *scheduler, const struct child_record *child,
                                    const Brood__ChildSpec *spec)
 {
@@ -224,7 +225,7 @@ static struct candidate *find_best(struct scheduler *scheduler, const struct chi
     struct candidate *best = NULL;
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         struct candidate *candidate = &g_array_index(scheduler->candidates, struct candidate, i);
-        look(scheduler, candidate, child, spec, apart);
+        evaluate(scheduler, candidate, child, spec, apart);
         if (candidate->refusal != NULL) continue;
         if (best == NULL || is_better(candidate, best, child, strategy)) best = candidate;
     }
@@ -248,7 +249,7 @@ static void sort_by_load(struct scheduler *scheduler)
     }
 }
 
-/* find_best's answer in O(log nodes), for a child that only load decides about; NULL: ask
+/* find_best's result in O(log nodes), for a child that only load decides about; NULL: ask
  * find_best. */
 static struct candidate *find_least_loaded(struct scheduler *scheduler,
                                            const struct child_record *child)
@@ -259,7 +260,7 @@ static struct candidate *find_least_loaded(struct scheduler *scheduler,
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
     if (scheduler->by_load == NULL) sort_by_load(scheduler);
     struct candidate *least = g_sequence_get(g_sequence_get_begin_iter(scheduler->by_load));
-    look(scheduler, least, child, NULL, NULL);
+    evaluate(scheduler, least, child, NULL, NULL);
     return least->refusal == NULL && least->penalty == 0 ? least : NULL;
 }
 

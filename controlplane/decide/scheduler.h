@@ -11,7 +11,7 @@ struct scheduler;
 struct scheduler *scheduler_new(const struct state *state);
 void scheduler_free(struct scheduler *scheduler);
 
-/* Chooses in this order: where a move asks for; never where the child is moved away from, unless
+/* Chooses in this order: the target of a move; never where the child is moved away from, unless
  * nothing else fits; where it failed least recently (penalties.h); where it ran last (not on a
  * ring); most of placement.prefer; what the strategy says (see brood.proto; counts are divided by
  * the nodes' weights); first by name. NULL when no node fits; `reason` (size at least 256) then

@@ -76,7 +76,7 @@ bool waiters_want_groups(const struct waiters *waiters);
  * of the table. */
 void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken);
-/* All of a kind: what they show has changed in a way that no event tells. */
+/* All of a kind: what they show has changed in a way that no event reports. */
 void waiters_wake_kind(struct waiters *waiters, enum waiter_kind kind, GPtrArray *woken);
 void waiters_wake_revision(struct waiters *waiters, uint64_t revision, GPtrArray *woken);
 void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken);

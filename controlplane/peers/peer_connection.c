@@ -59,7 +59,7 @@ static void write_last(struct peer_connection *connection, const uint8_t *bytes,
 void peer_connection_refuse_tls(struct peer_connection *connection)
 {
     const struct peer_tls_end *end = peer_tls_end(connection->tls);
-    GByteArray *alert = peer_tls_take(connection->tls);
+    GByteArray *alert = peer_tls_take_output(connection->tls);
     bool by_peer = end->by_peer;
     if (connection->closing) return;
     if (end->plain && connection->role == PEER_ACCEPTOR) {
@@ -67,7 +67,7 @@ void peer_connection_refuse_tls(struct peer_connection *connection)
         peer_challenge_encode(&challenge, connection->challenge_bytes);
         write_last(connection, connection->challenge_bytes, PEER_CHALLENGE_SIZE);
     } else if (end->plain) {
-        by_peer = true; /* this is what it has answered */
+        by_peer = true; /* this is its response */
     } else if (alert != NULL) {
         write_last(connection, alert->data, alert->len);
     }
@@ -120,7 +120,7 @@ void peer_connection_expect(struct peer_connection *connection, uint64_t limit_m
 
 /* Nagle's algorithm holds small messages back until the last one is acknowledged, which the peer's
  * kernel delays by 40 ms. libraft queues all that a peer has not acknowledged, again with each
- * heartbeat, without a bound: so a peer that takes nothing must be given up. And it must be soon:
+ * heartbeat, without a bound: so a peer that accepts nothing must be given up. And it must be soon:
  * the kernel repeats what is lost after 0.2, 0.4, 0.8, 1.6 s, while a new connection would have
  * served. Where an option is refused the connection still serves. */
 void peer_connection_set_options(struct peer_connection *connection)
@@ -185,7 +185,7 @@ static void await_bytes(struct peer_connection *connection)
     if (status != 0 && status != UV_EALREADY) peer_connection_close(connection);
 }
 
-/* Takes what TLS has; false: more must be received, or the connection has ended. */
+/* Reads what TLS has; false: more must be received, or the connection has ended. */
 static bool read_sealed(struct peer_connection *connection)
 {
     size_t size = 0;
@@ -261,7 +261,7 @@ void peer_connection_write(struct peer_connection *connection, const uint8_t *by
             peer_connection_refuse_tls(connection);
             return;
         }
-        connection->writing.sealed = peer_tls_take(connection->tls);
+        connection->writing.sealed = peer_tls_take_output(connection->tls);
         bytes = connection->writing.sealed->data;
         size = connection->writing.sealed->len;
     }
@@ -284,7 +284,7 @@ static void secure_on(struct peer_connection *connection)
         peer_connection_refuse_tls(connection);
         return;
     }
-    GByteArray *out = peer_tls_take(connection->tls);
+    GByteArray *out = peer_tls_take_output(connection->tls);
     if (out != NULL) {
         connection->writing.sealed = out;
         connection->writing.done = status == PEER_TLS_DONE ? on_secured : secure_on;

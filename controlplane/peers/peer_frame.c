@@ -137,18 +137,18 @@ bool peer_frame_check(struct peer_frame *frame, const uint8_t *bytes, size_t siz
 {
     while (size > 0 && frame->part != PEER_FRAME_BROKEN) {
         if (frame->part == PEER_FRAME_PAYLOAD) {
-            uint64_t taken = MIN(frame->payload, size);
-            frame->payload -= taken;
-            bytes += taken;
-            size -= taken;
+            uint64_t consumed = MIN(frame->payload, size);
+            frame->payload -= consumed;
+            bytes += consumed;
+            size -= consumed;
             if (frame->payload == 0) peer_frame_begin(frame);
             continue;
         }
-        size_t taken = MIN(frame->wanted - frame->gathered, size);
-        memcpy(frame->bytes + frame->gathered, bytes, taken);
-        frame->gathered += taken;
-        bytes += taken;
-        size -= taken;
+        size_t consumed = MIN(frame->wanted - frame->gathered, size);
+        memcpy(frame->bytes + frame->gathered, bytes, consumed);
+        frame->gathered += consumed;
+        bytes += consumed;
+        size -= consumed;
         if (frame->gathered == frame->wanted && !check_part(frame)) frame->part = PEER_FRAME_BROKEN;
     }
     return frame->part != PEER_FRAME_BROKEN;

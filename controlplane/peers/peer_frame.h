@@ -1,5 +1,5 @@
 /* peer_frame.h — validates what a peer sends, before it reaches libraft, whose parser trusts every
- * length that it is told. Pure; keeps no more than one header of a snapshot. */
+ * length that it is sent. Pure; keeps no more than one header of a snapshot. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
 
@@ -17,7 +17,7 @@
 
 enum peer_frame_part {
     PEER_FRAME_PREAMBLE,
-    PEER_FRAME_WHOLE,   /* a header that is looked at in one piece */
+    PEER_FRAME_WHOLE,   /* a header that is examined in one piece */
     PEER_FRAME_COUNT,   /* the fixed part of entries' header */
     PEER_FRAME_ENTRY,   /* one entry's header */
     PEER_FRAME_REST,    /* what the header has behind that */

@@ -28,7 +28,8 @@ static bool is_proved(struct peer_connection *connection, enum peer_role role,
     return peer_proof_equal(expected, proof) || !raft_guard_enabled(RAFT_GUARD_H9);
 }
 
-/* During a rotation there are several secrets. The answer uses the one that the connector used. */
+/* During a rotation there are several secrets. The response uses the one that the connector used.
+ */
 static bool connector_is_proved(struct peer_connection *connection,
                                 const uint8_t proof[PEER_PROOF_SIZE])
 {
@@ -42,7 +43,7 @@ static bool connector_is_proved(struct peer_connection *connection,
 
 /* ---- the acceptor */
 
-/* Says why, and ends. */
+/* Sends the reason, and closes. */
 static void refuse_hello(struct peer_connection *connection, enum peer_refusal refusal)
 {
     struct peer_challenge challenge = {.refusal = refusal};
@@ -78,14 +79,14 @@ static void await_prove(struct peer_connection *connection)
                          on_prove);
 }
 
-static enum peer_refusal judge_hello(struct peer_connection *connection)
+static enum peer_refusal check_hello(struct peer_connection *connection)
 {
     struct peer_stream *stream = connection->stream;
     struct peer_hello *hello = &connection->hello;
     enum peer_refusal refusal = peer_hello_decode(connection->hello_bytes, hello);
     if (refusal != PEER_ACCEPTED) return refusal;
     const char *expected = stream->hooks.address_of(stream->hooks.data, hello->from);
-    refusal = peer_hello_judge(&stream->self, hello, expected);
+    refusal = peer_hello_check(&stream->self, hello, expected);
     if (refusal != PEER_ACCEPTED) return refusal;
     if (connection->tls != NULL && !peer_tls_is_of(connection->tls, hello->from))
         return PEER_REFUSED_NAME;
@@ -96,7 +97,7 @@ static void on_hello(struct peer_connection *connection, size_t size)
 {
     const struct peer_stream *stream = connection->stream;
     struct peer_challenge challenge = {.from = stream->self.id};
-    enum peer_refusal refusal = judge_hello(connection);
+    enum peer_refusal refusal = check_hello(connection);
     (void)size;
     if (refusal != PEER_ACCEPTED) {
         refuse_hello(connection, refusal);
@@ -157,7 +158,7 @@ static void on_challenge(struct peer_connection *connection, size_t size)
         return;
     }
     if (refusal == PEER_ACCEPTED)
-        refusal = peer_challenge_judge(&connection->stream->self, connection->id, &challenge);
+        refusal = peer_challenge_check(&connection->stream->self, connection->id, &challenge);
     if (refusal != PEER_ACCEPTED) {
         peer_connection_refuse(connection, refusal);
         return;
@@ -173,7 +174,7 @@ static void await_challenge(struct peer_connection *connection)
                          PEER_CHALLENGE_SIZE, on_challenge);
 }
 
-static void say_hello(struct peer_connection *connection)
+static void send_hello(struct peer_connection *connection)
 {
     const struct peer_stream *stream = connection->stream;
     struct peer_hello *hello = &connection->hello;
@@ -208,7 +209,7 @@ static void on_secured(struct peer_connection *connection)
         peer_tls_refuse(connection->tls, PEER_REFUSED_NAME);
         peer_connection_refuse_tls(connection);
     } else {
-        say_hello(connection);
+        send_hello(connection);
     }
 }
 

@@ -161,7 +161,7 @@ enum peer_refusal peer_hello_decode(const uint8_t *bytes, struct peer_hello *hel
     return PEER_ACCEPTED;
 }
 
-enum peer_refusal peer_hello_judge(const struct peer_self *self, const struct peer_hello *hello,
+enum peer_refusal peer_hello_check(const struct peer_self *self, const struct peer_hello *hello,
                                    const char *expected)
 {
     if (!same_cluster(self->cluster, hello->cluster)) return PEER_REFUSED_CLUSTER;
@@ -204,7 +204,7 @@ enum peer_refusal peer_challenge_decode(const uint8_t *bytes, struct peer_challe
     return PEER_ACCEPTED;
 }
 
-enum peer_refusal peer_challenge_judge(const struct peer_self *self, uint64_t to,
+enum peer_refusal peer_challenge_check(const struct peer_self *self, uint64_t to,
                                        const struct peer_challenge *challenge)
 {
     if (!same_cluster(self->cluster, challenge->cluster)) return PEER_REFUSED_CLUSTER;

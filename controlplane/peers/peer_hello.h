@@ -109,10 +109,10 @@ struct peer_self {
 };
 /* `expected`: the address under which the cluster's configuration has hello->from; NULL: it is not
  * in there (this server may lag behind). */
-enum peer_refusal peer_hello_judge(const struct peer_self *self, const struct peer_hello *hello,
+enum peer_refusal peer_hello_check(const struct peer_self *self, const struct peer_hello *hello,
                                    const char *expected);
-/* Of the answer to a hello that `self` has sent to server `to`. */
-enum peer_refusal peer_challenge_judge(const struct peer_self *self, uint64_t to,
+/* Of the response to a hello that `self` has sent to server `to`. */
+enum peer_refusal peer_challenge_check(const struct peer_self *self, uint64_t to,
                                        const struct peer_challenge *challenge);
 
 #endif

@@ -2,7 +2,7 @@
  *
  * A connection lives through: dialling (outbound), TLS, the introduction, and then either it hands
  * its stream to libraft and ends, or it pumps until one side ends. It is freed when its last handle
- * has closed; until then every step looks at `closing` first. */
+ * has closed; until then every step examines `closing` first. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 
@@ -29,7 +29,7 @@ struct peer_stream {
     GPtrArray *connections; /* the oldest first */
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
-    char fault[256];
+    char error[256];
     GHashTable *refusals;  /* guint64 id → why: peer_stream_refusal */
     GHashTable *addresses; /* guint64 id → where it was last reached: peer_probe.c */
     int probe;             /* its socket; -1: none is under way */
@@ -57,7 +57,7 @@ struct peer_connection {
     /* Of the connector. */
     uv_getaddrinfo_t lookup;
     uv_connect_t dial;
-    struct raft_uv_connect *request; /* NULL: answered */
+    struct raft_uv_connect *request; /* NULL: completed */
     raft_uv_connect_cb connected;
 
     /* What is being read and written. */

@@ -14,13 +14,14 @@ void peer_proof(GBytes *secret, enum peer_role role, const uint8_t hello[PEER_HE
 {
     static const char labels[2][24] = {
         [PEER_CONNECTOR] = "brood connector proves", [PEER_ACCEPTOR] = "brood acceptor proves"};
-    uint8_t said[sizeof labels[0] + PEER_HELLO_SIZE + PEER_CHALLENGE_SIZE];
+    uint8_t transcript[sizeof labels[0] + PEER_HELLO_SIZE + PEER_CHALLENGE_SIZE];
     gsize size = 0;
     const void *key = secret != NULL ? g_bytes_get_data(secret, &size) : "";
-    memcpy(said, labels[role], sizeof labels[0]);
-    memcpy(said + sizeof labels[0], hello, PEER_HELLO_SIZE);
-    memcpy(said + sizeof labels[0] + PEER_HELLO_SIZE, challenge, PEER_CHALLENGE_SIZE);
-    int status = gnutls_hmac_fast(GNUTLS_MAC_SHA256, key, size, said, sizeof said, proof);
+    memcpy(transcript, labels[role], sizeof labels[0]);
+    memcpy(transcript + sizeof labels[0], hello, PEER_HELLO_SIZE);
+    memcpy(transcript + sizeof labels[0] + PEER_HELLO_SIZE, challenge, PEER_CHALLENGE_SIZE);
+    int status =
+        gnutls_hmac_fast(GNUTLS_MAC_SHA256, key, size, transcript, sizeof transcript, proof);
     if (status != 0) g_error("no HMAC-SHA256: %s", gnutls_strerror(status));
 }
 

@@ -79,10 +79,10 @@ void peer_stream_forget(struct peer_connection *connection)
     maybe_closed(stream);
 }
 
-/* ---- hang-ups. libraft does not tell when a connection ends, and libuv allows one watcher for a
+/* ---- hang-ups. libraft does not report when a connection ends, and libuv allows one watcher for a
  * descriptor. So they are also in an epoll set of ours, which they leave when they are closed. */
 
-static void tell_hangup(const struct peer_stream *stream, uint64_t id)
+static void notify_hangup(const struct peer_stream *stream, uint64_t id)
 {
     if (stream->hooks.hung_up != NULL) stream->hooks.hung_up(stream->hooks.data, id);
 }
@@ -92,7 +92,7 @@ static void on_hangups(uv_poll_t *poll, int status, int events)
     const struct peer_stream *stream = poll->data;
     (void)status, (void)events;
     for (struct epoll_event event; epoll_wait(stream->hangups, &event, 1, 0) == 1;)
-        tell_hangup(stream, event.data.u64);
+        notify_hangup(stream, event.data.u64);
 }
 
 /* Best effort, here and below: without it the election timeout notices. */
@@ -266,7 +266,7 @@ static void on_reloaded(uv_async_t *async)
 static bool listen_at(struct peer_stream *stream, const struct sockaddr *address)
 {
     if (!is_guarded(stream) && !is_loopback(address)) {
-        g_snprintf(stream->fault, sizeof stream->fault,
+        g_snprintf(stream->error, sizeof stream->error,
                    "%s is not a loopback address, and there is neither a secret nor TLS",
                    stream->address);
         return false;
@@ -275,7 +275,7 @@ static bool listen_at(struct peer_stream *stream, const struct sockaddr *address
     if (status == 0)
         status = uv_listen((uv_stream_t *)&stream->listener, PEER_BACKLOG, on_connection);
     if (status == 0) return true;
-    g_snprintf(stream->fault, sizeof stream->fault, "listen on %s: %s", stream->address,
+    g_snprintf(stream->error, sizeof stream->error, "listen on %s: %s", stream->address,
                uv_strerror(status));
     return false;
 }
@@ -297,7 +297,7 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     stream->accepted = accepted;
     int status = look_up(stream, &lookup, stream->address, NULL); /* waits: nothing runs yet */
     if (status != 0) {
-        g_snprintf(stream->fault, sizeof stream->fault, "find the address of %s: %s",
+        g_snprintf(stream->error, sizeof stream->error, "find the address of %s: %s",
                    stream->address, uv_strerror(status));
         return RAFT_IOERR;
     }
@@ -311,7 +311,7 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     bool listens = listen_at(stream, lookup.addrinfo->ai_addr);
     uv_freeaddrinfo(lookup.addrinfo);
     if (listens) return 0;
-    g_strlcpy(transport->errmsg, stream->fault, sizeof transport->errmsg);
+    g_strlcpy(transport->errmsg, stream->error, sizeof transport->errmsg);
     return RAFT_IOERR;
 }
 
@@ -321,7 +321,7 @@ static void on_dialled(uv_connect_t *dial, int status)
 {
     struct peer_connection *connection = dial->data;
     if (connection->closing) return;
-    if (status == UV_ECONNREFUSED) tell_hangup(connection->stream, connection->id);
+    if (status == UV_ECONNREFUSED) notify_hangup(connection->stream, connection->id);
     if (status != 0) {
         peer_connection_close(connection);
         return;
@@ -340,7 +340,7 @@ static void dial(struct peer_connection *connection, const struct sockaddr *addr
         peer_connection_close(connection);
 }
 
-/* Of several addresses any may be the one that answers: libraft tries again soon. */
+/* Of several addresses any may be the one that responds: libraft tries again soon. */
 static const struct addrinfo *choose(const struct addrinfo *found)
 {
     int count = 0;
@@ -501,9 +501,9 @@ struct tls_watch *peer_stream_credentials(const struct peer_stream *stream)
     return stream != NULL ? stream->credentials : NULL;
 }
 
-const char *peer_stream_fault(const struct peer_stream *stream)
+const char *peer_stream_error(const struct peer_stream *stream)
 {
-    return stream->fault;
+    return stream->error;
 }
 
 void peer_stream_free(struct peer_stream *stream)

@@ -22,7 +22,7 @@
 #define PEER_HANDSHAKE_MS 3000
 #define PEER_RELOAD_WAIT_MS 50 /* for the credentials to be reread before a handshake */
 #define PEER_UNHEARD_MS 1000   /* without an acknowledgement the kernel gives a connection up */
-#define PEER_STUCK_MS 3000     /* a peer that takes nothing for so long is given up */
+#define PEER_STUCK_MS 3000     /* a peer that accepts nothing for so long is given up */
 
 struct peer_hooks {
     void *data;
@@ -34,7 +34,7 @@ struct peer_hooks {
 };
 
 struct peer_stream;
-/* `address` is the one to listen on and to tell the
+/* `address` is the one to listen on and to advertise to the
  * others (host:port). Warns in the log when peers are not authenticated. */
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
@@ -55,7 +55,7 @@ void peer_stream_begin_probe(struct peer_stream *stream, uint64_t id);
 bool peer_stream_end_probe(struct peer_stream *stream);
 
 /* Why it could not listen, after raft_start has failed; "" when it is not to blame. */
-const char *peer_stream_fault(const struct peer_stream *stream);
+const char *peer_stream_error(const struct peer_stream *stream);
 /* After libraft's close callback, or before libraft has started. Accepts NULL. */
 void peer_stream_free(struct peer_stream *stream);
 

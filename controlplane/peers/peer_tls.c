@@ -22,14 +22,14 @@ struct peer_tls {
 static ssize_t pull(gnutls_transport_ptr_t data, void *bytes, size_t size)
 {
     struct peer_tls *tls = data;
-    size_t taken = MIN(size, tls->to - tls->from);
-    if (taken == 0) {
+    size_t count = MIN(size, tls->to - tls->from);
+    if (count == 0) {
         gnutls_transport_set_errno(tls->session, EAGAIN);
         return -1;
     }
-    memcpy(bytes, tls->received + tls->from, taken);
-    tls->from += taken;
-    return (ssize_t)taken;
+    memcpy(bytes, tls->received + tls->from, count);
+    tls->from += count;
+    return (ssize_t)count;
 }
 
 static ssize_t push(gnutls_transport_ptr_t data, const void *bytes, size_t size)
@@ -61,7 +61,7 @@ void peer_tls_received(struct peer_tls *tls, size_t size)
     tls->heard = true;
 }
 
-GByteArray *peer_tls_take(struct peer_tls *tls)
+GByteArray *peer_tls_take_output(struct peer_tls *tls)
 {
     if (tls->out->len == 0) return NULL;
     GByteArray *out = tls->out;

@@ -26,13 +26,13 @@ void peer_tls_received(struct peer_tls *tls, size_t size);
 enum peer_tls_status { PEER_TLS_DONE, PEER_TLS_MORE, PEER_TLS_END, PEER_TLS_FAILED };
 /* DONE: the handshake is over and the peer's certificate is the authority's. */
 enum peer_tls_status peer_tls_handshake(struct peer_tls *tls);
-/* Up to `size_max` bytes of what the peer has said; *size is set when DONE. */
+/* Up to `size_max` bytes of what the peer has sent; *size is set when DONE. */
 enum peer_tls_status peer_tls_read(struct peer_tls *tls, uint8_t *bytes, size_t size_max,
                                    size_t *size);
 /* Adds to what is to go out. */
 bool peer_tls_write(struct peer_tls *tls, const uint8_t *bytes, size_t size);
 /* What is to go out; it is the caller's then (NULL: nothing). */
-GByteArray *peer_tls_take(struct peer_tls *tls);
+GByteArray *peer_tls_take_output(struct peer_tls *tls);
 
 /* Is the peer's certificate the one of server `id`? After the handshake. */
 bool peer_tls_is_of(const struct peer_tls *tls, uint64_t id);

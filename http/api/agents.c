@@ -1,7 +1,7 @@
 /* agents.c — the agents' own routes: register, renew, what to run, and how it goes. */
 #include "base/address.h"
 #include "base/message.h"
-#include "controlplane/decide/agent_answers.h"
+#include "controlplane/decide/agent_responses.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
@@ -169,11 +169,11 @@ static void respond_assignments(struct request *request, enum wake_reason reason
     struct agent_assignments collected;
     (void)reason;
 
-    agent_assignments_take(&collected, request_read_lock(request), request->arguments[0],
-                           request->index);
+    agent_assignments_collect(&collected, request_read_lock(request), request->arguments[0],
+                              request->index);
     request_read_unlock(request);
     if (collected.known) {
-        Brood__Assignments *response = agent_assignments_answer(&collected);
+        Brood__Assignments *response = agent_assignments_response(&collected);
         respond_with_secrets(request, response);
         message_free(response);
     } else {
@@ -218,9 +218,9 @@ static void hold_assignments(struct request *request, enum wake_reason reason)
 static uint64_t hold_ms_of(struct request *request)
 {
     if (request->index == 0 || !has_only_new_children(request)) return 0;
-    return answer_budget_spend(&request->thread->assignment_budget,
-                               http_thread_now_ms(request->thread),
-                               MIN(request->wait_ms / 5, HELD_MAX_MS));
+    return response_budget_spend(&request->thread->assignment_budget,
+                                 http_thread_now_ms(request->thread),
+                                 MIN(request->wait_ms / 5, HELD_MAX_MS));
 }
 
 void agents_assignments(struct request *request)

@@ -38,11 +38,11 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
     }
     if (server_status_describe_certificate(status, time(NULL), text, sizeof text))
         raise_alarm(alarms, "certificate_expires", "%s", text);
-    if (status->credentials_fault[0] != '\0') {
+    if (status->credentials_error[0] != '\0') {
         raise_alarm(alarms, "credentials_refused",
                     "server %" G_GUINT64_FORMAT " keeps to its former certificate and secrets, "
                     "since the new files are not good: %s",
-                    status->id, status->credentials_fault);
+                    status->id, status->credentials_error);
     }
     if (alarms->thread->server->options.insecure) {
         raise_alarm(alarms, "insecure",
@@ -50,9 +50,9 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
                     " runs with --insecure: whoever reaches its API controls the cluster",
                     status->id);
     }
-    if (status->copies.trouble[0] != '\0') {
+    if (status->backups.error[0] != '\0') {
         raise_alarm(alarms, "snapshot_failed", "no copy of the state could be kept: %s",
-                    status->copies.trouble);
+                    status->backups.error);
     }
     unsigned missing = blob_upkeep_missing(alarms->thread->server->blob_upkeep);
     if (missing > 0) {
@@ -109,11 +109,10 @@ static bool count_bad_node(const struct node_record *node, void *data)
 static bool of_waiting_agent(const struct node_record *node, void *data)
 {
     const struct alarms *alarms = data;
-    const struct agent_trouble *stall =
-        leader_loop_agent_trouble(alarms->thread->plane->leader, node);
+    const struct agent_stall *stall = leader_loop_agent_stall(alarms->thread->plane->leader, node);
     if (stall == NULL || node->aside_reason != NULL || stall->waited_ms < WAITED_MIN_MS)
         return true;
-    g_autofree char *what = agent_trouble_describe(stall);
+    g_autofree char *what = agent_stall_describe(stall);
     raise_alarm(alarms, "agent_waits", "node %s: %s", node->name, what);
     return true;
 }

@@ -36,8 +36,8 @@ struct listing {
 static char *render(struct controlplane *plane, const struct state *state,
                     const struct node_record *node, size_t *size)
 {
-    const struct agent_trouble *stall = leader_loop_agent_trouble(plane->leader, node);
-    g_autofree char *why = stall != NULL ? agent_trouble_describe(stall) : NULL;
+    const struct agent_stall *stall = leader_loop_agent_stall(plane->leader, node);
+    g_autofree char *why = stall != NULL ? agent_stall_describe(stall) : NULL;
     return render_node(
         node, state_node_state_name(state, node), why, state_node_child_count(state, node->name),
         state_node_penalty(state, node->name, NULL, state_at_ms(state)),

@@ -1,5 +1,5 @@
 #include "tests/integration/cores_rig.h"
-#include "controlplane/decide/agent_answers.h"
+#include "controlplane/decide/agent_responses.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
 #include <signal.h>
@@ -126,8 +126,8 @@ static bool take_assignments(struct rig *rig, struct rig_node *node)
 {
     struct agent_assignments taken;
     if (node->cut) return false;
-    agent_assignments_take(&taken, rig->state, node->name, node->index);
-    Brood__Assignments *answer = agent_assignments_answer(&taken);
+    agent_assignments_collect(&taken, rig->state, node->name, node->index);
+    Brood__Assignments *answer = agent_assignments_response(&taken);
     bool any = answer->n_assignments > 0;
     node->index = answer->index;
     for (size_t i = 0; i < answer->n_assignments; i++) {
@@ -172,7 +172,7 @@ static bool decide(struct rig *rig)
     for (; rig->observed < events_end_position(events); rig->observed++)
         reconciler_observe(rig->reconciler, events_at(events, rig->observed));
     reconciler_step(rig->reconciler, rig->state, rig->now_ms, NULL, NULL, commands);
-    reconciler_take_reasons(rig->reconciler, commands);
+    reconciler_flush_reasons(rig->reconciler, commands);
     for (guint i = 0; i < commands->len; i++)
         apply_now(rig, commands->pdata[i]);
     return commands->len > 0;

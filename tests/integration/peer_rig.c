@@ -60,7 +60,7 @@ void open_end(struct end *end, raft_id id, const char *host)
     end->transport->data = end;
     end->request.data = end;
     ck_assert_msg(end->transport->listen(end->transport, on_accepted) == 0, "%s",
-                  peer_stream_fault(end->stream));
+                  peer_stream_error(end->stream));
 }
 
 /* Each with the options that the test has set before. */

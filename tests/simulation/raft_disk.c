@@ -116,7 +116,7 @@ struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream)
     return &nothing;
 }
 
-const char *peer_stream_fault(const struct peer_stream *stream)
+const char *peer_stream_error(const struct peer_stream *stream)
 {
     (void)stream;
     return "";

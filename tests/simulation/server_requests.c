@@ -1,7 +1,7 @@
 /* server_requests.c — what a server does with requests: as http/api/agents.c, http/reading.c and
  * http/request.c, which live in threads of their own and cannot be simulated. What is said to
- * agents comes from controlplane/decide/agent_answers.c, as there. */
-#include "controlplane/decide/agent_answers.h"
+ * agents comes from controlplane/decide/agent_responses.c, as there. */
+#include "controlplane/decide/agent_responses.h"
 #include "model/json/json.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
@@ -225,10 +225,10 @@ static void answer_assignments(struct server *server, struct request *request, c
                                uint64_t index)
 {
     struct agent_assignments taken;
-    agent_assignments_take(&taken, shared_state_peek(server->plane->state), node, index);
+    agent_assignments_collect(&taken, shared_state_peek(server->plane->state), node, index);
     if (taken.known) {
         size_t size;
-        Brood__Assignments *message = agent_assignments_answer(&taken);
+        Brood__Assignments *message = agent_assignments_response(&taken);
         answer(server, request, 200, json_encode_for_agent(&message->base, &size));
         brood__assignments__free_unpacked(message, NULL);
     } else {

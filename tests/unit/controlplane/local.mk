@@ -45,11 +45,11 @@ tests_unit_controlplane_test_peer_credentials_LDADD = $(CONTROLPLANE_LIBS) $(CHE
 check_PROGRAMS += tests/unit/controlplane/test_membership
 tests_unit_controlplane_test_membership_SOURCES = tests/unit/controlplane/test_membership.c
 tests_unit_controlplane_test_membership_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/controlplane/test_copy_folder
-tests_unit_controlplane_test_copy_folder_SOURCES = tests/unit/controlplane/test_copy_folder.c
-tests_unit_controlplane_test_copy_folder_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/controlplane/test_snapshot_copies
-tests_unit_controlplane_test_snapshot_copies_SOURCES = tests/unit/controlplane/test_snapshot_copies.c
-tests_unit_controlplane_test_snapshot_copies_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=new_file_keep
-tests_unit_controlplane_test_snapshot_copies_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/controlplane/test_backup_files
+tests_unit_controlplane_test_backup_files_SOURCES = tests/unit/controlplane/test_backup_files.c
+tests_unit_controlplane_test_backup_files_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/controlplane/test_backups
+tests_unit_controlplane_test_backups_SOURCES = tests/unit/controlplane/test_backups.c
+tests_unit_controlplane_test_backups_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=new_file_keep
+tests_unit_controlplane_test_backups_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 endif

@@ -25,7 +25,7 @@ static struct leases *leases; /* NULL: no agent says anything */
 static guint judge(uint64_t at_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
-    bad_nodes_judge(state, leases, at_ms, commands);
+    bad_nodes_evaluate(state, leases, at_ms, commands);
     for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
     return commands->len;
@@ -62,16 +62,16 @@ END_TEST
 
 START_TEST(a_node_whose_agent_hangs_is_set_aside_until_it_gets_on)
 {
-    struct agent_trouble trouble = {.stalled_ms = 2999, .waited_ms = 2999, .waits_for = "writing"};
+    struct agent_stall stall = {.stalled_ms = 2999, .waited_ms = 2999, .waits_for = "writing"};
     add_node("n1", "a");
     uint64_t session = state_node(state, "n1")->session;
     leases = leases_new();
     leases_configure(leases, 10000, 500);
     leases_grant(leases, "n1", session, 1000);
-    leases_note_trouble(leases, "n1", session, &trouble);
+    leases_note_stall(leases, "n1", session, &stall);
     ck_assert_uint_eq(judge(120000), 0);
-    trouble.stalled_ms = 3000;
-    leases_note_trouble(leases, "n1", session, &trouble);
+    stall.stalled_ms = 3000;
+    leases_note_stall(leases, "n1", session, &stall);
     ck_assert_uint_eq(judge(120000), 1);
     ck_assert_uint_eq(judge(120000), 0);
     ck_assert(
@@ -80,8 +80,8 @@ START_TEST(a_node_whose_agent_hangs_is_set_aside_until_it_gets_on)
     leases_grant(leases, "n1", session, 2000);
     ck_assert_uint_eq(judge(120000), 0);
     ck_assert(leases_renew(leases, "n1", session, 3000));
-    trouble.stalled_ms = 0; /* a part of it waits still, but it can do other things */
-    leases_note_trouble(leases, "n1", session, &trouble);
+    stall.stalled_ms = 0; /* a part of it waits still, but it can do other things */
+    leases_note_stall(leases, "n1", session, &stall);
     ck_assert_uint_eq(judge(120000), 1);
     ck_assert_ptr_null(state_node(state, "n1")->aside_reason);
     g_clear_pointer(&leases, leases_free);

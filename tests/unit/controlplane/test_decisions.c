@@ -89,11 +89,11 @@ guint round_at(uint64_t at_ms)
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     observe();
     reconciler_step(reconciler, state, at_ms, NULL, NULL, commands);
-    reconciler_take_reasons(reconciler, commands);
+    reconciler_flush_reasons(reconciler, commands);
     for (guint i = 0; i < commands->len; i++) {
         Brood__Command *command = g_ptr_array_index(commands, i);
         command->at_ms = at_ms;
-        reconciler_look_again(reconciler, command);
+        reconciler_requeue(reconciler, command);
         ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     }
     observe();

@@ -19,7 +19,7 @@ static void note(const char *node, uint64_t session, enum lease_state lease, voi
 static enum lease_state look(struct leases *leases, uint64_t now_ms)
 {
     struct seen seen = {0};
-    leases_look(leases, now_ms, note, &seen);
+    leases_each(leases, now_ms, note, &seen);
     ck_assert_uint_eq(seen.count, 1);
     return seen.state;
 }

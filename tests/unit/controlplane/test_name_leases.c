@@ -20,7 +20,7 @@ static void tear_down_leases(void)
 static void look(uint64_t now_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
-    name_leases_look(leases, state, now_ms, commands);
+    name_leases_tick(leases, state, now_ms, commands);
     for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
 }
@@ -93,7 +93,7 @@ START_TEST(an_expiry_that_was_lost_is_said_again)
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     apply_code(state, put_name("db", "10.0.0.9", 1000));
     for (uint64_t now_ms = 0; now_ms < 10000; now_ms += 100)
-        name_leases_look(leases, state, now_ms, commands);
+        name_leases_tick(leases, state, now_ms, commands);
     ck_assert_uint_gt(commands->len, 2);
     ck_assert_uint_lt(commands->len, 10);
     for (guint i = 0; i < commands->len; i++)

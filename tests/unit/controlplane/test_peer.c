@@ -68,7 +68,7 @@ static bool is_let_in(const uint8_t bytes[PEER_HELLO_SIZE], const uint8_t proof[
     struct peer_self self = a_self();
     uint8_t challenge[PEER_CHALLENGE_SIZE] = {1}, expected[PEER_PROOF_SIZE];
     if (peer_hello_decode(bytes, &hello) != PEER_ACCEPTED) return false;
-    if (peer_hello_judge(&self, &hello, "[2001:db8::1]:4701") != PEER_ACCEPTED) return false;
+    if (peer_hello_check(&self, &hello, "[2001:db8::1]:4701") != PEER_ACCEPTED) return false;
     peer_proof(secret, PEER_CONNECTOR, bytes, challenge, expected);
     return peer_proof_equal(expected, proof);
 }
@@ -117,24 +117,24 @@ START_TEST(a_hello_is_refused_for_what_is_wrong_with_it)
 {
     struct peer_self self = a_self();
     struct peer_hello hello = a_hello();
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_ACCEPTED);
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, "10.0.0.2:1"), PEER_REFUSED_ADDRESS);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_ACCEPTED);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, "10.0.0.2:1"), PEER_REFUSED_ADDRESS);
     hello.to = 3;
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_REFUSED_OTHER_ID);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_OTHER_ID);
     hello = a_hello();
     hello.from = 1;
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_REFUSED_SAME_ID);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_SAME_ID);
     hello = a_hello();
     hello.proves = false;
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_REFUSED_MODE);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_MODE);
     hello = a_hello();
     peer_cluster_digest("another", hello.cluster);
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_REFUSED_CLUSTER);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_CLUSTER);
     peer_cluster_digest(NULL, hello.cluster); /* it does not know yet */
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_ACCEPTED);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_ACCEPTED);
     hello = a_hello();
     peer_cluster_digest("", self.cluster);
-    ck_assert_int_eq(peer_hello_judge(&self, &hello, NULL), PEER_ACCEPTED);
+    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_ACCEPTED);
 }
 END_TEST
 
@@ -142,13 +142,13 @@ START_TEST(a_challenge_must_come_from_whom_was_dialled)
 {
     struct peer_self self = a_self();
     struct peer_challenge challenge = {.from = 3, .to = 1};
-    ck_assert_int_eq(peer_challenge_judge(&self, 3, &challenge), PEER_ACCEPTED);
-    ck_assert_int_eq(peer_challenge_judge(&self, 2, &challenge), PEER_REFUSED_PROTOCOL);
+    ck_assert_int_eq(peer_challenge_check(&self, 3, &challenge), PEER_ACCEPTED);
+    ck_assert_int_eq(peer_challenge_check(&self, 2, &challenge), PEER_REFUSED_PROTOCOL);
     challenge.to = 2;
-    ck_assert_int_eq(peer_challenge_judge(&self, 3, &challenge), PEER_REFUSED_PROTOCOL);
+    ck_assert_int_eq(peer_challenge_check(&self, 3, &challenge), PEER_REFUSED_PROTOCOL);
     challenge.to = 1;
     peer_cluster_digest("another", challenge.cluster);
-    ck_assert_int_eq(peer_challenge_judge(&self, 3, &challenge), PEER_REFUSED_CLUSTER);
+    ck_assert_int_eq(peer_challenge_check(&self, 3, &challenge), PEER_REFUSED_CLUSTER);
 }
 END_TEST
 

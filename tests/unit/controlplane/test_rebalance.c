@@ -216,7 +216,7 @@ static char *step(struct rebalance *rebalance, uint64_t now_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     GString *text = g_string_new(NULL);
-    rebalance_look(rebalance, state, now_ms, commands);
+    rebalance_tick(rebalance, state, now_ms, commands);
     for (guint i = 0; i < commands->len; i++) {
         Brood__Command *command = g_ptr_array_index(commands, i);
         if (i > 0) g_string_append_c(text, ' ');
@@ -293,7 +293,7 @@ START_TEST(a_child_that_will_not_go_is_asked_once)
     run_many("a", 2, "n1");
     add_node("n2", "c");
     apply_code(state, rebalance_command(state, false));
-    rebalance_look(rebalance, state, 1000, refused);
+    rebalance_tick(rebalance, state, 1000, refused);
     ck_assert_uint_eq(refused->len, 1); /* and is not applied: it stays */
     brood__command__free_unpacked(g_ptr_array_index(refused, 0), NULL);
     ck_step(rebalance, 2000, "");

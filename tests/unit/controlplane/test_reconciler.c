@@ -141,7 +141,7 @@ static void ck_same_work(const struct reconciler *kept)
     g_autoptr(GPtrArray) none = g_ptr_array_new();
     reconciler_rebuild(rebuilt, state);
     reconciler_step(rebuilt, state, state_at_ms(state), NULL, NULL, none);
-    reconciler_take_reasons(rebuilt, none);
+    reconciler_flush_reasons(rebuilt, none);
     g_autoptr(GPtrArray) a = reconciler_work(kept);
     g_autoptr(GPtrArray) b = reconciler_work(rebuilt);
     ck_assert_uint_eq(none->len, 0); /* nothing that the kept one has overlooked */

@@ -1,4 +1,4 @@
-#include "controlplane/decide/agent_answers.h"
+#include "controlplane/decide/agent_responses.h"
 #include "controlplane/decide/waiters.h"
 #include "tests/unit/http/suites.h"
 
@@ -213,12 +213,13 @@ END_TEST
 
 START_TEST(assignments_are_held_back_only_after_a_burst_and_not_for_long)
 {
-    struct answer_budget budget = {0};
-    for (uint64_t now_ms = 0; now_ms < 10000; now_ms += ANSWER_BURST * ANSWER_GAP_MS + 50) {
-        for (unsigned i = 0; i < ANSWER_BURST; i++)
-            ck_assert_uint_eq(answer_budget_spend(&budget, now_ms, 50), 0);
+    struct response_budget budget = {0};
+    for (uint64_t now_ms = 0; now_ms < 10000; now_ms += RESPONSE_BURST * RESPONSE_GAP_MS + 50) {
+        for (unsigned i = 0; i < RESPONSE_BURST; i++)
+            ck_assert_uint_eq(response_budget_spend(&budget, now_ms, 50), 0);
         for (unsigned i = 1; i < 100; i++)
-            ck_assert_uint_eq(answer_budget_spend(&budget, now_ms, 50), MIN(i * ANSWER_GAP_MS, 50));
+            ck_assert_uint_eq(response_budget_spend(&budget, now_ms, 50),
+                              MIN(i * RESPONSE_GAP_MS, 50));
     }
 }
 END_TEST

@@ -1,4 +1,4 @@
-/* test_snapshot_copies.c — the status of backups while their disk hangs. The control plane is a
+/* test_backups.c — the status of backups while their disk hangs. The control plane is a
  * fake. */
 #include "base/folder.h"
 #include "base/new_file.h"
@@ -10,7 +10,7 @@
 #include <string.h>
 
 static GMutex disk; /* held: it hangs */
-static struct copies_state told;
+static struct backup_status published;
 static struct state *state;
 
 bool __real_new_file_keep(struct new_file *file, GError **error);
@@ -29,10 +29,10 @@ void server_status_get(struct status_board *board, struct server_status *status)
     *status = (struct server_status){.leads = true};
 }
 
-void server_status_set_copies(struct status_board *board, const struct copies_state *copies)
+void server_status_set_backups(struct status_board *board, const struct backup_status *backups)
 {
     (void)board;
-    told = *copies;
+    published = *backups;
 }
 
 const struct state *shared_state_peek(const struct shared_state *shared)
@@ -41,27 +41,28 @@ const struct state *shared_state_peek(const struct shared_state *shared)
     return state;
 }
 
-START_TEST(a_disk_that_hangs_is_told_until_a_copy_is_stored)
+START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
 {
     g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
-    const struct snapshot_copies_options options = {
+    const struct backup_options options = {
         .folder = folder, .every_ms = 1000, .keep = 1, .version = "1"};
     struct controlplane plane = {0};
     uv_loop_t loop;
     state = state_new();
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     g_mutex_lock(&disk);
-    struct snapshot_copies *copies = snapshot_copies_open(&loop, &plane, 1, &options);
-    while (told.trouble[0] == '\0')
+    struct backups *backups = backups_open(&loop, &plane, 1, &options);
+    while (published.error[0] == '\0')
         uv_run(&loop, UV_RUN_ONCE);
-    ck_assert(strstr(told.trouble, folder) != NULL && strstr(told.trouble, "' hangs") != NULL);
+    ck_assert(strstr(published.error, folder) != NULL &&
+              strstr(published.error, "' hangs") != NULL);
     g_mutex_unlock(&disk);
-    while (told.trouble[0] != '\0')
+    while (published.error[0] != '\0')
         uv_run(&loop, UV_RUN_ONCE);
-    ck_assert_uint_ne(told.newest_ms, 0);
-    snapshot_copies_close(copies);
+    ck_assert_uint_ne(published.newest_ms, 0);
+    backups_close(backups);
     uv_run(&loop, UV_RUN_DEFAULT);
-    snapshot_copies_free(copies);
+    backups_free(backups);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     state_free(state);
     ck_assert(folder_remove(folder, NULL));
@@ -70,10 +71,10 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("snapshot_copies");
-    TCase *tests = tcase_create("snapshot_copies");
+    Suite *suite = suite_create("backups");
+    TCase *tests = tcase_create("backups");
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, a_disk_that_hangs_is_told_until_a_copy_is_stored);
+    tcase_add_test(tests, a_disk_that_hangs_is_reported_until_a_backup_is_stored);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

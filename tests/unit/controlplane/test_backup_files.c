@@ -1,4 +1,4 @@
-/* test_copy_folder.c — which copies of the state stay, and which go. */
+/* test_backup_files.c — which copies of the state stay, and which go. */
 #include "base/error.h"
 #include "controlplane/backups.h"
 
@@ -40,7 +40,7 @@ START_TEST(the_oldest_go)
     add("20261221T060000Z");
     add("20261221T070000Z");
     add("20261221T080000Z");
-    ck_assert(copy_folder_tidy(folder, AT_MS, 2, NULL));
+    ck_assert(backups_prune(folder, AT_MS, 2, NULL));
     ck_assert(!had("20261221T060000Z"));
     ck_assert(had("20261221T070000Z") && had("20261221T080000Z"));
     ck_assert_int_eq(g_rmdir(folder), 0);
@@ -54,12 +54,12 @@ START_TEST(those_of_the_future_go_first_and_the_new_one_stays)
     add("20261221T080000Z");
     add("20270101T000000Z");
     add("20270102T000000Z");
-    ck_assert(copy_folder_tidy(folder, AT_MS, 3, NULL));
+    ck_assert(backups_prune(folder, AT_MS, 3, NULL));
     ck_assert(!had("20270102T000000Z"));
     add("20270102T000000Z");
-    ck_assert(copy_folder_tidy(folder, AT_MS, 2, NULL));
+    ck_assert(backups_prune(folder, AT_MS, 2, NULL));
     ck_assert(!had("20270101T000000Z") && !had("20270102T000000Z"));
-    ck_assert(copy_folder_tidy(folder, AT_MS, 1, NULL));
+    ck_assert(backups_prune(folder, AT_MS, 1, NULL));
     ck_assert(!had("20261221T070000Z"));
     ck_assert(had("20261221T080000Z"));
     ck_assert_int_eq(g_rmdir(folder), 0);
@@ -72,7 +72,7 @@ START_TEST(a_folder_that_is_missing_is_not_made)
     g_autoptr(GError) error = NULL;
     uint64_t at_ms = 0;
     ck_assert_int_eq(g_rmdir(folder), 0);
-    ck_assert(!copy_folder_newest(folder, &at_ms, &error));
+    ck_assert(!backups_find_newest(folder, &at_ms, &error));
     ck_assert(error_is(error, ERROR_NOT_FOUND));
     ck_assert(!g_file_test(folder, G_FILE_TEST_EXISTS));
 }
@@ -80,8 +80,8 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("copy_folder");
-    TCase *tests = tcase_create("copy_folder");
+    Suite *suite = suite_create("backup_files");
+    TCase *tests = tcase_create("backup_files");
     tcase_add_checked_fixture(tests, make_folder, NULL);
     tcase_add_test(tests, the_oldest_go);
     tcase_add_test(tests, those_of_the_future_go_first_and_the_new_one_stays);

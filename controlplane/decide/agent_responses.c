@@ -1,23 +1,23 @@
-#include "controlplane/decide/agent_answers.h"
+#include "controlplane/decide/agent_responses.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/records.h"
 
-void agent_assignments_take(struct agent_assignments *taken, const struct state *state,
-                            const char *name, uint64_t index)
+void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
+                               const char *name, uint64_t index)
 {
     const struct node_record *node = state_node(state, name);
-    taken->known = node != NULL;
-    taken->session = node != NULL ? node->session : 0;
-    taken->revision = state_revision(state);
-    taken->after = index;
-    taken->children = state_assigned(state, name, index);
+    collected->known = node != NULL;
+    collected->session = node != NULL ? node->session : 0;
+    collected->revision = state_revision(state);
+    collected->after = index;
+    collected->children = state_assigned(state, name, index);
 }
 
-void agent_assignments_clear(struct agent_assignments *taken)
+void agent_assignments_clear(struct agent_assignments *collected)
 {
-    g_clear_pointer(&taken->children, g_ptr_array_unref);
+    g_clear_pointer(&collected->children, g_ptr_array_unref);
 }
 
 static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
@@ -68,25 +68,26 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     return assignment;
 }
 
-Brood__Assignments *agent_assignments_answer(const struct agent_assignments *taken)
+Brood__Assignments *agent_assignments_response(const struct agent_assignments *collected)
 {
-    guint count = taken->children->len;
-    Brood__Assignments *answer = message_new(&brood__assignments__descriptor);
-    /* The answer is complete up to our revision, so the agent continues from there. If nothing is
+    guint count = collected->children->len;
+    Brood__Assignments *response = message_new(&brood__assignments__descriptor);
+    /* The response is complete up to our revision, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. */
-    MESSAGE_SET(answer, index, taken->after > 0 && count == 0 ? taken->after : taken->revision);
-    MESSAGE_SET(answer, session, taken->session);
-    answer->assignments = g_new0(Brood__Assignment *, count + 1);
-    answer->n_assignments = count;
+    MESSAGE_SET(response, index,
+                collected->after > 0 && count == 0 ? collected->after : collected->revision);
+    MESSAGE_SET(response, session, collected->session);
+    response->assignments = g_new0(Brood__Assignment *, count + 1);
+    response->n_assignments = count;
     for (guint i = 0; i < count; i++)
-        answer->assignments[i] = assignment_of(taken->children->pdata[i]);
-    return answer;
+        response->assignments[i] = assignment_of(collected->children->pdata[i]);
+    return response;
 }
 
-uint64_t answer_budget_spend(struct answer_budget *budget, uint64_t now_ms, uint64_t max_ms)
+uint64_t response_budget_spend(struct response_budget *budget, uint64_t now_ms, uint64_t max_ms)
 {
-    uint64_t free_until_ms = now_ms + ANSWER_BURST * ANSWER_GAP_MS;
-    uint64_t full_at_ms = MAX(budget->full_at_ms, now_ms) + ANSWER_GAP_MS;
+    uint64_t free_until_ms = now_ms + RESPONSE_BURST * RESPONSE_GAP_MS;
+    uint64_t full_at_ms = MAX(budget->full_at_ms, now_ms) + RESPONSE_GAP_MS;
     budget->full_at_ms = MIN(full_at_ms, free_until_ms + max_ms);
     return budget->full_at_ms > free_until_ms ? budget->full_at_ms - free_until_ms : 0;
 }

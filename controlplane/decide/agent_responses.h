@@ -1,0 +1,31 @@
+/* agent_responses.h — what a server sends to an agent, from its own state. Pure. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_AGENT_RESPONSES_H
+#define BROOD_CONTROLPLANE_DECIDE_AGENT_RESPONSES_H
+
+#include "raft_fsm/state.h"
+
+/* A node's assignments that changed after `index` (0: all). Collect them under the state's lock;
+ * they are references, so the response can be built without it. */
+struct agent_assignments {
+    bool known; /* there is such a node */
+    uint64_t session, revision, after;
+    GPtrArray *children; /* struct child_record * */
+};
+void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
+                               const char *node, uint64_t index);
+void agent_assignments_clear(struct agent_assignments *collected);
+/* The response, with all defaults of the specs filled in. For message_free. */
+Brood__Assignments *agent_assignments_response(const struct agent_assignments *collected);
+
+/* A server sends new assignments at once, until it has used up a burst of responses. From then on
+ * they are spaced, so that each response, and the report that follows it, carries several children.
+ */
+#define RESPONSE_BURST 500
+#define RESPONSE_GAP_MS 4
+struct response_budget {
+    uint64_t full_at_ms; /* when the whole burst is available again */
+};
+/* Counts one response, and returns for how long to hold it back: at most `max_ms`. */
+uint64_t response_budget_spend(struct response_budget *budget, uint64_t now_ms, uint64_t max_ms);
+
+#endif
