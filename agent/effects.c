@@ -5,7 +5,7 @@
 #include "agent/start/runner_order.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
 #include <errno.h>

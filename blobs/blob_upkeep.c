@@ -1,7 +1,7 @@
 #include "blobs/blob_upkeep.h"
-#include "base/background.h"
 #include "base/clock.h"
 #include "base/message.h"
+#include "base/threads/background.h"
 #include "raft_fsm/blobs.h"
 #include <stdatomic.h>
 

@@ -2,7 +2,7 @@
  * command's row, parses its command line and runs it. */
 #include "config.h"
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "cli/command.h"
 #include "cli/options/config_file.h"
 #include "model/nearest.h"

@@ -1,7 +1,7 @@
 #include "cli/secret_input.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/small_file.h"
+#include "base/files/small_file.h"
 #include "cli/command.h"
 #include "model/json/json_tree.h"
 #include "model/limits.h"

@@ -1,6 +1,6 @@
 #include "cli/token_lookup.h"
 
-#include "base/new_file.h"
+#include "base/files/new_file.h"
 #include "base/random.h"
 #include "cli/command.h"
 #include "model/auth/token_rules.h"

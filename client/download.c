@@ -1,7 +1,7 @@
 #include "client/download.h"
 #include "base/clock.h"
-#include "base/disk_room.h"
 #include "base/error.h"
+#include "base/files/disk_room.h"
 #include "base/origin.h"
 #include "client/curl_tls.h"
 #include "client/easy.h"

@@ -1,8 +1,8 @@
 #include "client/summed_file.h"
 #include "base/clock.h"
 #include "base/fail_errno.h"
+#include "base/files/new_file.h"
 #include "base/hex.h"
-#include "base/new_file.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <gnutls/crypto.h>

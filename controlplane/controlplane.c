@@ -1,6 +1,6 @@
 #include "controlplane/controlplane.h"
 
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "model/json/json.h"
 #include <inttypes.h>
 

@@ -1,7 +1,7 @@
 #include "http/http_thread.h"
 
-#include "base/background.h"
 #include "base/error.h"
+#include "base/threads/background.h"
 #include "http/forward.h"
 #include "model/limits.h"
 

@@ -1,7 +1,7 @@
 #include "server/identity_file.h"
 #include "base/error.h"
+#include "base/files/new_file.h"
 #include "base/message.h"
-#include "base/new_file.h"
 #include "controlplane/decide/bootstrap.h"
 #include "model/json/json.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "server/removal_watch.h"
 
-#include "base/background.h"
+#include "base/threads/background.h"
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/tokens.h"

@@ -1,7 +1,7 @@
 #include "server/server.h"
 #include "base/error.h"
 #include "base/heap_trim.h"
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/disk_watch.h"

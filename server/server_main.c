@@ -2,10 +2,10 @@
 
 #include "base/address.h"
 #include "base/decimal.h"
-#include "base/descriptor_table.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/log.h"
+#include "base/files/descriptor_table.h"
+#include "base/log/log.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
 #include "http/http_server.h"

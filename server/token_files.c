@@ -1,9 +1,9 @@
 #include "server/token_files.h"
 
 #include "base/error.h"
-#include "base/new_file.h"
+#include "base/files/new_file.h"
+#include "base/files/small_file.h"
 #include "base/random.h"
-#include "base/small_file.h"
 #include <string.h>
 
 #define LOCAL_TOKEN_FILE "local-token"

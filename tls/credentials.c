@@ -2,7 +2,7 @@
 #include "base/address.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/new_file.h"
+#include "base/files/new_file.h"
 #include "tls/verify.h"
 #include <errno.h>
 #include <stdio.h>

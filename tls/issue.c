@@ -1,6 +1,6 @@
 #include "tls/issue.h"
 #include "base/error.h"
-#include "base/new_file.h"
+#include "base/files/new_file.h"
 #include <arpa/inet.h>
 #include <gnutls/crypto.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "tls/peer_secret.h"
 #include "base/error.h"
-#include "base/small_file.h"
+#include "base/files/small_file.h"
 #include <string.h>
 
 static bool is_private(const char *path, GError **error)

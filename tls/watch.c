@@ -1,5 +1,5 @@
 #include "tls/watch.h"
-#include "base/background.h"
+#include "base/threads/background.h"
 #include "tls/peer_secret.h"
 #include <pthread.h>
 #include <stdatomic.h>

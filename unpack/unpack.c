@@ -5,7 +5,7 @@
  * A program of its own, because libarchive is large and its input may be hostile. It prints errors
  * to stderr, and exits with ENOSPC if that is for lack of room. The agent does not trust the
  * result: see agent/artifacts/tree.h. */
-#include "base/disk_room.h"
+#include "base/files/disk_room.h"
 #include "model/limits.h"
 #include <archive.h>
 #include <archive_entry.h>

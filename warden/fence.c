@@ -1,5 +1,5 @@
 #include "warden/fence.h"
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "warden/guardian.h"
 #include "warden/lease_clock.h"
 #include "warden/link.h"

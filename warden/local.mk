@@ -1,7 +1,7 @@
 # brood-warden: libc alone. Static where that is possible: half the memory.
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
-WARDEN_SOURCES = base/log_format.c base/trace.c libbrood/notify.c libbrood/brood.h \
+WARDEN_SOURCES = base/log/log_format.c base/log/trace.c libbrood/notify.c libbrood/brood.h \
 	warden/dispatch.c warden/dispatch.h \
 	warden/fence.c warden/fence.h \
 	warden/files.c warden/files.h \

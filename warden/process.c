@@ -1,5 +1,5 @@
 #include "warden/process.h"
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "warden/kernel/cgroup.h"
 #include "warden/kernel/limits.h"
 #include "warden/link.h"

@@ -18,8 +18,8 @@
  * SIGTERM is a clean leave: the agent stops all children and sends WARDEN_SHUTDOWN. After 15
  * seconds, or if the agent dies, the warden stops the rest itself, each with its own time limit.
  * SIGUSR1 restarts the agent from the program now installed, and touches no child. */
-#include "base/descriptor_table.h"
-#include "base/trace.h"
+#include "base/files/descriptor_table.h"
+#include "base/log/trace.h"
 #include "libbrood/brood.h"
 #include "warden/dispatch.h"
 #include "warden/fence.h"

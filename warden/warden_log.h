@@ -1,10 +1,11 @@
-/* warden_log.h — the warden's log on stderr, in the format of base/log_format.h. The warden has no
- * threads and does not allocate, so there is no queue: a line that a pipe, socket or terminal does
- * not accept at once is dropped and counted, because a stalled reader must not delay the fence. */
+/* warden_log.h — the warden's log on stderr, in the format of base/log/log_format.h. The warden has
+ * no threads and does not allocate, so there is no queue: a line that a pipe, socket or terminal
+ * does not accept at once is dropped and counted, because a stalled reader must not delay the
+ * fence. */
 #ifndef BROOD_WARDEN_WARDEN_LOG_H
 #define BROOD_WARDEN_WARDEN_LOG_H
 
-#include "base/log_format.h"
+#include "base/log/log_format.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +13,7 @@
 
 /* Finds out what stderr is. Call it once descriptors 0 to 2 are open, before the first line. */
 void log_open(void);
-/* The trace_sink for base/trace.h. */
+/* The trace_sink for base/log/trace.h. */
 bool log_trace_line(const char *line, size_t size, void *data);
 /* A newline is added. errno is kept. */
 void log_line(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));

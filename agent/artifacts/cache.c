@@ -2,8 +2,8 @@
 #include "agent/artifacts/tree.h"
 #include "base/error.h"
 #include "base/hex.h"
-#include "base/job_pool.h"
 #include "base/message.h"
+#include "base/threads/job_pool.h"
 #include "model/spec/artifact.h"
 #include <string.h>
 #include <sys/stat.h>

@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/folder.h"
+#include "base/files/folder.h"
 #include "model/limits.h"
 #include "model/spec/artifact.h"
 #include <errno.h>

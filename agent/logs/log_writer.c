@@ -2,8 +2,8 @@
 #include "agent/decide/formats/log_line.h"
 #include "agent/logs/log_file.h"
 #include "agent/session/waits.h"
-#include "base/background.h"
 #include "base/clock.h"
+#include "base/threads/background.h"
 #include "model/limits.h"
 #include <errno.h>
 

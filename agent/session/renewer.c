@@ -5,8 +5,8 @@
 #include "agent/warden_link.h"
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/log/trace.h"
 #include "base/message.h"
-#include "base/trace.h"
 
 #define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
 

@@ -4,7 +4,7 @@
 #define BROOD_AGENT_START_ACCOUNT_H
 
 #include "agent/decide/start_failure.h"
-#include "base/job_pool.h"
+#include "base/threads/job_pool.h"
 #include "warden/protocol.h"
 #include <glib.h>
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 #include "agent/store/agent_identity.h"
 #include "base/fail_errno.h"
+#include "base/files/small_file.h"
 #include "base/random.h"
-#include "base/small_file.h"
 #include "model/limits.h"
 #include <errno.h>
 #include <fcntl.h>

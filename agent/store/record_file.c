@@ -2,8 +2,8 @@
 #include "base/compare.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
+#include "base/files/small_file.h"
 #include "base/hash.h"
-#include "base/small_file.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 #include "agent/store/secret_files.h"
 #include "base/fail_errno.h"
+#include "base/files/small_file.h"
 #include "base/message.h"
-#include "base/small_file.h"
 #include "model/auth/secrets.h"
 #include <errno.h>
 #include <string.h>

@@ -5,9 +5,9 @@
 #include "agent/store/secret_files.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/job_pool.h"
+#include "base/files/small_file.h"
 #include "base/message.h"
-#include "base/small_file.h"
+#include "base/threads/job_pool.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>

@@ -2,8 +2,8 @@
  *
  * One loop. Its events: a process of ours has ended (SIGCHLD), a unit is to be started again (its
  * timer), a stop signal (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
-#include "base/folder.h"
-#include "base/log.h"
+#include "base/files/folder.h"
+#include "base/log/log.h"
 #include "cli/command.h"
 #include "cli/dev_unit.h"
 #include <errno.h>

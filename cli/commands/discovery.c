@@ -2,8 +2,8 @@
  * receive SIGTERM or SIGINT. */
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/log.h"
-#include "base/new_file.h"
+#include "base/files/new_file.h"
+#include "base/log/log.h"
 #include "cli/command.h"
 #include "discovery/decide/template.h"
 #include "discovery/dns_server.h"

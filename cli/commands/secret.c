@@ -1,5 +1,5 @@
 /* secret: list, set and remove the secrets of children; make a key to seal them with. */
-#include "base/new_file.h"
+#include "base/files/new_file.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/secret_input.h"

@@ -2,8 +2,8 @@
  * file. */
 #include "base/address.h"
 #include "base/error.h"
+#include "base/files/new_file.h"
 #include "base/message.h"
-#include "base/new_file.h"
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"

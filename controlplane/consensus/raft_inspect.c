@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 #include "base/fail_errno.h"
-#include "base/folder.h"
+#include "base/files/folder.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "raft_fsm/fsm.h"

@@ -2,7 +2,7 @@
 #include "controlplane/consensus/raft_node_internal.h"
 
 #include "base/error.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"

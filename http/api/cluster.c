@@ -1,7 +1,7 @@
 /* cluster.c — the cluster: its leader, settings and alarms; adding and removing servers. */
 #include "base/address.h"
+#include "base/log/trace.h"
 #include "base/message.h"
-#include "base/trace.h"
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/blobs/server_removal.h"

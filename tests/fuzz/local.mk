@@ -58,7 +58,7 @@ endif
 check_PROGRAMS += tests/fuzz/fuzz_warden
 tests_fuzz_fuzz_warden_SOURCES = tests/fuzz/fuzz_warden.c $(FUZZ_DRIVER) \
 	warden/process.c warden/lease_clock.c warden/link.c warden/loop.c warden/dispatch.c \
-	warden/request_check.c warden/start.c base/trace.c warden/fence.c warden/stop.c warden/process_table.c libbrood/notify.c
+	warden/request_check.c warden/start.c base/log/trace.c warden/fence.c warden/stop.c warden/process_table.c libbrood/notify.c
 tests_fuzz_fuzz_warden_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_warden_LDADD = $(GLIB_LIBS)
 

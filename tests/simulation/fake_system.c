@@ -1,6 +1,6 @@
 /* fake_system.c — the clocks and the randomness of simulated processes, in the place of the C
  * library's. Outside of a process's events the true ones. */
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "tests/simulation/world.h"
 #include <string.h>
 #include <sys/random.h>

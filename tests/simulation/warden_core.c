@@ -1,6 +1,6 @@
 /* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
  * loop, of cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
-#include "base/trace.h"
+#include "base/log/trace.h"
 #include "warden/dispatch.h"
 #include "warden/fence.h"
 #include "warden/guardian.h"

@@ -1,6 +1,6 @@
 #include "agent/store/store.h"
 #include "base/error.h"
-#include "base/folder.h"
+#include "base/files/folder.h"
 #include "model/limits.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"

@@ -1,6 +1,6 @@
 /* Periodic tasks and pools of jobs. */
-#include "base/background.h"
-#include "base/job_pool.h"
+#include "base/threads/background.h"
+#include "base/threads/job_pool.h"
 #include "tests/unit/base/suites.h"
 
 #include <signal.h>

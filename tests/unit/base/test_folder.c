@@ -1,4 +1,4 @@
-#include "base/folder.h"
+#include "base/files/folder.h"
 #include "tests/unit/base/suites.h"
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 /* The log, against readers that stall, fail and return. Each test logs in a process of its own. */
-#include "base/log.h"
+#include "base/log/log.h"
 
 #include <assert.h>
 #include <check.h>

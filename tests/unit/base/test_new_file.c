@@ -1,4 +1,4 @@
-#include "base/new_file.h"
+#include "base/files/new_file.h"
 #include "tests/unit/base/suites.h"
 #include <glib.h>
 #include <sys/stat.h>

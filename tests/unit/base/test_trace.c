@@ -1,6 +1,6 @@
 /* test_trace.c — the rings, and what processes of the test's own write on a signal. */
-#include "base/log.h"
-#include "base/trace.h"
+#include "base/log/log.h"
+#include "base/log/trace.h"
 
 #include <assert.h>
 #include <check.h>

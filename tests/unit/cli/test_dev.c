@@ -1,5 +1,5 @@
 /* What `brood dev` starts, and how it deals with processes. */
-#include "base/folder.h"
+#include "base/files/folder.h"
 #include "cli/dev_unit.h"
 #include "tests/unit/cli/suites.h"
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* test_backups.c — the status of backups while their disk hangs. The control plane is a
  * fake. */
-#include "base/folder.h"
-#include "base/new_file.h"
+#include "base/files/folder.h"
+#include "base/files/new_file.h"
 #include "controlplane/backups.h"
 #include "controlplane/controlplane.h"
 

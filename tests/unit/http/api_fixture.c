@@ -1,6 +1,6 @@
 #include "tests/unit/http/api_fixture.h"
 #include "base/clock.h"
-#include "base/folder.h"
+#include "base/files/folder.h"
 
 #include "http/http_server.h"
 #include "http/http_thread.h"

@@ -1,5 +1,5 @@
 /* The audit's lines, against a hostile client and a journal that does not read. */
-#include "base/log.h"
+#include "base/log/log.h"
 #include "http/auth/audit.h"
 #include "tests/unit/http/suites.h"
 

@@ -3,14 +3,14 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/warden/test_warden_parts
 tests_unit_warden_test_warden_parts_SOURCES = \
 	tests/unit/warden/test_warden_parts.c \
-	warden/lease_clock.c warden/kernel/kernel_files.c base/log_format.c warden/warden_log.c warden/kernel/spawn.c warden/request_check.c warden/process_table.c
+	warden/lease_clock.c warden/kernel/kernel_files.c base/log/log_format.c warden/warden_log.c warden/kernel/spawn.c warden/request_check.c warden/process_table.c
 tests_unit_warden_test_warden_parts_LDADD = $(CHECK_LIBS)
 
 # Its stops, without processes.
 check_PROGRAMS += tests/unit/warden/test_warden_stops
 tests_unit_warden_test_warden_stops_SOURCES = \
 	tests/unit/warden/test_warden_stops.c \
-	warden/lease_clock.c base/trace.c warden/fence.c warden/stop.c warden/process_table.c
+	warden/lease_clock.c base/log/trace.c warden/fence.c warden/stop.c warden/process_table.c
 tests_unit_warden_test_warden_stops_LDADD = $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/warden/test_warden_link

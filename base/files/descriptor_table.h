@@ -1,6 +1,6 @@
 /* descriptor_table.h — room for the thousands of descriptors of a daemon. libc alone. */
-#ifndef BROOD_BASE_DESCRIPTOR_TABLE_H
-#define BROOD_BASE_DESCRIPTOR_TABLE_H
+#ifndef BROOD_BASE_FILES_DESCRIPTOR_TABLE_H
+#define BROOD_BASE_FILES_DESCRIPTOR_TABLE_H
 
 #include <fcntl.h>
 #include <sys/resource.h>

@@ -1,7 +1,7 @@
 /* new_file.h — replaces a file atomically: write a temporary file, fsync, rename, fsync the folder.
  * Blocks; one thread at a time. */
-#ifndef BROOD_BASE_NEW_FILE_H
-#define BROOD_BASE_NEW_FILE_H
+#ifndef BROOD_BASE_FILES_NEW_FILE_H
+#define BROOD_BASE_FILES_NEW_FILE_H
 
 #include <glib.h>
 #include <stdbool.h>

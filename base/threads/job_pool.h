@@ -3,8 +3,8 @@
  * A short job goes to libuv's pool, with uv_queue_work. That pool has four threads, which Raft's
  * writes and the starts of children wait for, and its loop cannot close while a job runs. A job
  * that may take long or hang goes to a pool like this one, which has neither limit. */
-#ifndef BROOD_BASE_JOB_POOL_H
-#define BROOD_BASE_JOB_POOL_H
+#ifndef BROOD_BASE_THREADS_JOB_POOL_H
+#define BROOD_BASE_THREADS_JOB_POOL_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "base/folder.h"
+#include "base/files/folder.h"
 #include "base/fail_errno.h"
 #include <errno.h>
 #include <ftw.h>

@@ -5,10 +5,10 @@
  * After log_start no caller waits for stderr, whatever it is connected to: lines are queued in
  * memory, and one thread writes them. A line that does not fit or cannot be written is dropped, and
  * the count is logged when stderr accepts lines again. */
-#ifndef BROOD_BASE_LOG_H
-#define BROOD_BASE_LOG_H
+#ifndef BROOD_BASE_LOG_LOG_H
+#define BROOD_BASE_LOG_LOG_H
 
-#include "base/log_format.h"
+#include "base/log/log_format.h"
 
 #define LOG_QUEUE_BYTES (5 << 20)
 #define LOG_RESERVE_BYTES (1 << 20) /* the part of the queue that only warnings and errors use */

@@ -1,11 +1,11 @@
-/* log_format.h — the format of a log line, shared by base/log.c and the warden. libc only; no
+/* log_format.h — the format of a log line, shared by base/log/log.c and the warden. libc only; no
  * allocation.
  *
  *     2026-01-31T12:00:00.000Z server warning: TEXT
  *     <4>server warning: TEXT                           to the journal, which adds the time itself
  */
-#ifndef BROOD_BASE_LOG_FORMAT_H
-#define BROOD_BASE_LOG_FORMAT_H
+#ifndef BROOD_BASE_LOG_LOG_FORMAT_H
+#define BROOD_BASE_LOG_LOG_FORMAT_H
 
 #include <stdbool.h>
 #include <stddef.h>

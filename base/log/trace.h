@@ -1,7 +1,7 @@
 /* trace.h — the last transitions of this process, kept in memory for when something goes wrong.
  * For shells, never for pure code. libc alone; no allocation, no lock; any thread. */
-#ifndef BROOD_BASE_TRACE_H
-#define BROOD_BASE_TRACE_H
+#ifndef BROOD_BASE_LOG_TRACE_H
+#define BROOD_BASE_LOG_TRACE_H
 
 #include <stdbool.h>
 #include <stddef.h>

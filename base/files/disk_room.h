@@ -1,7 +1,7 @@
 /* disk_room.h — for writers that share a disk, and must leave some of it free. Header only, for
  * brood-unpack. */
-#ifndef BROOD_BASE_DISK_ROOM_H
-#define BROOD_BASE_DISK_ROOM_H
+#ifndef BROOD_BASE_FILES_DISK_ROOM_H
+#define BROOD_BASE_FILES_DISK_ROOM_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* small_file.h — files that hold an id, a key or a token. Blocks; any thread. */
-#ifndef BROOD_BASE_SMALL_FILE_H
-#define BROOD_BASE_SMALL_FILE_H
+#ifndef BROOD_BASE_FILES_SMALL_FILE_H
+#define BROOD_BASE_FILES_SMALL_FILE_H
 
 #include <glib.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* folder.h — removes a folder with all that is in it. Blocks; any thread. */
-#ifndef BROOD_BASE_FOLDER_H
-#define BROOD_BASE_FOLDER_H
+#ifndef BROOD_BASE_FILES_FOLDER_H
+#define BROOD_BASE_FILES_FOLDER_H
 
 #include <glib.h>
 #include <stdbool.h>

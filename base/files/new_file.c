@@ -1,4 +1,4 @@
-#include "base/new_file.h"
+#include "base/files/new_file.h"
 #include "base/fail_errno.h"
 
 #include <errno.h>

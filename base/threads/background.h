@@ -1,7 +1,7 @@
 /* background.h — threads beside the main loop, and periodic tasks. Work that is done once is a job
  * instead: see job_pool.h. */
-#ifndef BROOD_BASE_BACKGROUND_H
-#define BROOD_BASE_BACKGROUND_H
+#ifndef BROOD_BASE_THREADS_BACKGROUND_H
+#define BROOD_BASE_THREADS_BACKGROUND_H
 
 #include <glib.h>
 

@@ -1,8 +1,8 @@
-#include "base/log.h"
+#include "base/log/log.h"
 
-#include "base/background.h"
 #include "base/clock.h"
-#include "base/trace.h"
+#include "base/log/trace.h"
+#include "base/threads/background.h"
 #include <errno.h>
 #include <glib.h>
 #include <limits.h>

@@ -1,4 +1,4 @@
-#include "base/job_pool.h"
+#include "base/threads/job_pool.h"
 
 #include <glib.h>
 
