@@ -17,7 +17,7 @@ agent_libagent_a_SOURCES = \
 	agent/artifacts/tree.c agent/artifacts/tree.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
 	agent/checks/checks.c agent/checks/checks.h \
-	agent/checks/listener.c agent/checks/listener.h \
+	agent/checks/port_listener.c agent/checks/port_listener.h \
 	agent/checks/notify_socket.c agent/checks/notify_socket.h \
 	agent/checks/probe.c agent/checks/probe.h \
 	agent/decide/assignment_events.c agent/decide/assignment_events.h \

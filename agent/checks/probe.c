@@ -1,5 +1,5 @@
 #include "agent/checks/probe.h"
-#include "agent/checks/listener.h"
+#include "agent/checks/port_listener.h"
 #include "agent/decide/formats/http_response.h"
 #include "base/deadline.h"
 #include <string.h>

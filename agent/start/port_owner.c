@@ -1,5 +1,5 @@
 #include "agent/start/port_owner.h"
-#include "agent/checks/listener.h"
+#include "agent/checks/port_listener.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <glib.h>

@@ -1,7 +1,7 @@
-/* listener.h — finds out whether a listening socket belongs to a child, or to another program such
- * as a forgotten server that still has the port. */
-#ifndef BROOD_AGENT_CHECKS_LISTENER_H
-#define BROOD_AGENT_CHECKS_LISTENER_H
+/* port_listener.h — finds out whether a listening socket belongs to a child, or to another program
+ * such as a forgotten server that still has the port. */
+#ifndef BROOD_AGENT_CHECKS_PORT_LISTENER_H
+#define BROOD_AGENT_CHECKS_PORT_LISTENER_H
 
 #include "agent/process_owner.h"
 #include <sys/socket.h>
