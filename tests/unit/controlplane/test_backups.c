@@ -1,5 +1,6 @@
 /* test_backups.c — the status of backups while their disk hangs. The control plane is a
  * fake. */
+#include "base/clock.h"
 #include "base/files/folder.h"
 #include "base/files/new_file.h"
 #include "controlplane/backups.h"
@@ -57,9 +58,9 @@ START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
     ck_assert(strstr(published.error, folder) != NULL &&
               strstr(published.error, "' hangs") != NULL);
     g_mutex_unlock(&disk);
-    while (published.error[0] != '\0')
+    /* Until the next backup is not due yet, so that no job is left running. */
+    while (published.error[0] != '\0' || clock_wall_ms() - published.newest_ms >= options.every_ms)
         uv_run(&loop, UV_RUN_ONCE);
-    ck_assert_uint_ne(published.newest_ms, 0);
     backups_close(backups);
     uv_run(&loop, UV_RUN_DEFAULT);
     backups_free(backups);
