@@ -1,5 +1,6 @@
 """Nodes: drain, constraints, many children."""
 
+import json
 import time
 
 from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
@@ -66,7 +67,7 @@ def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     child = wait_until(
         "it says why", lambda: (lambda c: c if c["reason"] else None)(cluster.child("picky"))
     )
-    expect_equal(child["state"], "pending", "its state")
+    expect_equal((child["state"], child["no_node_fits"]), ("pending", True), "its state")
     expect(
         "disk" in child["reason"] and "3" in child["reason"],
         f"the reason names neither the constraint nor the nodes: {child['reason']!r}",
@@ -81,13 +82,19 @@ def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     expect("disk" in answer.text, f"the answer does not say why: {answer}")
     cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"disk": "ssd"}})
     child = cluster.wait_state("picky", "running")
-    expect_equal(child["node"], "n2", "the node that fits")
+    expect_equal((child["node"], child["no_node_fits"]), ("n2", False), "the node that fits")
     cluster.put(cluster.witness_spec("other", "beat=250", placement={"require": ["disk != ssd"]}))
     expect(cluster.child("other")["node"] != "n2", "`disk != ssd` was put on an ssd")
     cluster.api("PATCH", "/v1/nodes/n1", {"eligible": False})
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.put(cluster.witness_spec("late", "beat=250"))
     expect_equal(cluster.child("late")["node"], "n2", "the only eligible node")
+    spec = {"name": "nowhere", "command": ["/bin/true"], "placement": {"require": ["disk == tape"]}}
+    manifest = json.dumps({"children": [spec], "update": {}})
+    done = cluster.run(
+        "apply", "-f", "-", "--wait", "--timeout", f"{cluster.slow:.0f}s", stdin=manifest
+    )
+    expect_equal(done.returncode, 5, f"a rollout that times out without a node: {done.stderr}")
 
 
 @scenario(seconds=120, timed=True)
