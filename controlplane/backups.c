@@ -168,7 +168,7 @@ static void job_run(void *data)
                         &job->cancelled, &job->error);
         if (good) job->newest_ms = job->at_ms;
         /* Only now: the older ones are all there is until a new one is whole. */
-        good = good && backups_prune(job->folder, job->at_ms, job->options.keep, &job->error);
+        if (good) backups_prune(job->folder, job->at_ms, job->options.keep, &job->error);
     }
     g_clear_pointer(&job->copy, snapshot_file_free);
 }
