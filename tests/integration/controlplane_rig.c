@@ -1,6 +1,6 @@
 #include "tests/integration/controlplane_rig.h"
-#include "tests/lib/patience.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <check.h>
 #include <errno.h>
@@ -25,7 +25,7 @@ void world_make(struct world *world)
     memset(world, 0, sizeof *world);
     world->data_dir = g_dir_make_tmp("brood-operations-XXXXXX", NULL);
     ck_assert_ptr_nonnull(world->data_dir);
-    world->raft = g_strdup_printf("127.0.0.1:%u", port_take());
+    world->raft = g_strdup_printf("127.0.0.1:%u", port_reserve());
     world->members = 1;
     world->options = (struct server_options){.id = 1,
                                              .data_dir = world->data_dir,
@@ -92,7 +92,7 @@ void world_start(struct world *world)
     ck_assert_int_eq(pthread_create(&world->thread, NULL, run_world, world), 0);
     while (sem_wait(&world->opened) != 0) {}
     if (world->refusal != NULL || world->members != 1) return;
-    for (int i = 0; i < PATIENCE_MS / 10 && !is_ready(world); i++)
+    for (int i = 0; i < TEST_TIMEOUT_MS / 10 && !is_ready(world); i++)
         g_usleep(10000);
     ck_assert_msg(is_ready(world), "the server does not lead");
 }
@@ -191,7 +191,7 @@ enum fault_code call_wait(struct call *call)
 {
     struct timespec until;
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += PATIENCE_MS / 1000;
+    until.tv_sec += TEST_TIMEOUT_MS / 1000;
     int status;
     while ((status = sem_timedwait(&call->answered, &until)) != 0 && errno == EINTR) {}
     ck_assert_msg(status == 0, "a call was not answered");

@@ -24,9 +24,9 @@ tests_integration_test_supervision_LDADD = $(AGENT_LIBS) controlplane/libcontrol
 	$(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 PEER_FILES = tests/integration/peer_files.c tests/integration/peer_files.h
-SCRATCH = tests/lib/scratch.c tests/lib/scratch.h tests/lib/ports.c tests/lib/ports.h
+PORTS = tests/lib/ports.c tests/lib/ports.h
 RAFT_RIG = tests/integration/raft_rig.h tests/integration/raft_rig_member.c tests/integration/raft_rig_cluster.c \
-	$(PEER_FILES) $(SCRATCH)
+	$(PEER_FILES) $(PORTS)
 # Real raft nodes with real files: one, three, and three with strangers at their ports.
 check_PROGRAMS += tests/integration/test_raft_node_alone tests/integration/test_raft_node \
 	tests/integration/test_raft_node_strangers
@@ -43,7 +43,7 @@ tests_integration_test_raft_node_strangers_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_
 check_PROGRAMS += tests/integration/test_raft_guard_files
 tests_integration_test_raft_guard_files_SOURCES = tests/integration/test_raft_guard_files.c \
 	tests/integration/files_rig.c tests/integration/files_rig.h tests/integration/files_rig_faults.c \
-	$(SCRATCH) $(GUARD_REMOVABLE)
+	$(PORTS) $(GUARD_REMOVABLE)
 tests_integration_test_raft_guard_files_CPPFLAGS = -DBROOD_GUARD_REMOVABLE $(AM_CPPFLAGS)
 tests_integration_test_raft_guard_files_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 

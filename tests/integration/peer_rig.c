@@ -51,7 +51,7 @@ void open_end(struct end *end, raft_id id, const char *host)
 {
     struct peer_hooks hooks = {.data = end, .address_of = address_of};
     g_autoptr(GError) error = NULL;
-    g_snprintf(end->address, sizeof end->address, "%s:%u", host, port_take());
+    g_snprintf(end->address, sizeof end->address, "%s:%u", host, port_reserve());
     ck_assert_msg(peer_files_open(&end->options, &end->opened, &error), "%s", error->message);
     end->stream = peer_stream_open(&loop, end->address, &end->opened, &hooks, &error);
     ck_assert_msg(end->stream != NULL, "%s", error != NULL ? error->message : "");
@@ -99,7 +99,7 @@ void turn_until(bool (*reached)(void))
 {
     uv_timer_t limit;
     uv_timer_init(&loop, &limit);
-    uv_timer_start(&limit, give_up, PATIENCE_MS, 0);
+    uv_timer_start(&limit, give_up, TEST_TIMEOUT_MS, 0);
     while (!reached())
         uv_run(&loop, UV_RUN_ONCE);
     uv_close((uv_handle_t *)&limit, NULL);

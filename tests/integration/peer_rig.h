@@ -4,7 +4,7 @@
 
 #include "controlplane/peers/peer_stream.h"
 #include "tests/integration/peer_files.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 
 #include <check.h>
 #include <stdbool.h>
@@ -48,7 +48,7 @@ void connect_to(struct end *from, raft_id id, const struct end *to);
 void close_end(struct end *end);
 void drop(uv_stream_t **stream);
 
-/* Turns the loop; fails the test after PATIENCE_MS. */
+/* Turns the loop; fails the test after TEST_TIMEOUT_MS. */
 void turn_until(bool (*reached)(void));
 bool answered(void); /* two has been told how its dialling has ended */
 bool met(void);      /* and one has been given a stream; what has failed is dialled again */

@@ -59,7 +59,7 @@ int cluster_leader(const struct cluster *cluster); /* -1: none is known */
 int cluster_await_leader(struct cluster *cluster);
 /* The leadership goes to server `heir`; -1: to whom the leader chooses. */
 void cluster_hand_over(struct cluster *cluster, int heir);
-/* Listens until `reached(cluster)` is true; fails the test after PATIENCE_MS. */
+/* Listens until `reached(cluster)` is true; fails the test after TEST_TIMEOUT_MS. */
 void cluster_await(struct cluster *cluster, bool (*reached)(struct cluster *cluster),
                    const char *what);
 /* Listens for so long. */

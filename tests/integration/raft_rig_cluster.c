@@ -1,11 +1,11 @@
 /* raft_rig_cluster.c — the test's view of the members. */
+#include "base/files/folder.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state.h"
 #include "tests/integration/peer_files.h"
 #include "tests/integration/raft_rig.h"
-#include "tests/lib/patience.h"
 #include "tests/lib/ports.h"
-#include "tests/lib/scratch.h"
+#include "tests/lib/timeout.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -45,7 +45,8 @@ struct cluster *cluster_new(enum rig_mode mode)
     for (size_t i = 0; i < MEMBERS; i++) {
         g_autofree char *name = g_strdup_printf("server-%zu", i + 1);
         cluster->directories[i] = g_build_filename(cluster->directory, name, NULL);
-        snprintf(cluster->addresses[i], sizeof cluster->addresses[i], "127.0.0.1:%u", port_take());
+        snprintf(cluster->addresses[i], sizeof cluster->addresses[i], "127.0.0.1:%u",
+                 port_reserve());
         cluster->members[i].id = i + 1;
         cluster->members[i].raft = cluster->addresses[i];
     }
@@ -139,7 +140,7 @@ void cluster_pass(struct cluster *cluster, int64_t ms)
 void cluster_await(struct cluster *cluster, bool (*reached)(struct cluster *cluster),
                    const char *what)
 {
-    int64_t end_ms = now_ms() + PATIENCE_MS;
+    int64_t end_ms = now_ms() + TEST_TIMEOUT_MS;
     while (!reached(cluster)) {
         if (now_ms() > end_ms) {
             for (size_t i = 0; i < MEMBERS; i++) {
@@ -149,7 +150,7 @@ void cluster_await(struct cluster *cluster, bool (*reached)(struct cluster *clus
                         (unsigned)status, cluster->roles[i], cluster->revisions[i],
                         cluster->failures[i] ? cluster->failures[i] : "");
             }
-            ck_abort_msg("%s: not within %d ms", what, PATIENCE_MS);
+            ck_abort_msg("%s: not within %d ms", what, TEST_TIMEOUT_MS);
         }
         cluster_listen(cluster, 20);
     }
@@ -157,7 +158,7 @@ void cluster_await(struct cluster *cluster, bool (*reached)(struct cluster *clus
 
 void cluster_await_end(struct cluster *cluster, int i, int *status)
 {
-    int64_t end_ms = now_ms() + PATIENCE_MS;
+    int64_t end_ms = now_ms() + TEST_TIMEOUT_MS;
     pid_t ended = 0;
     while ((ended = waitpid(cluster->pids[i], status, WNOHANG)) == 0) {
         ck_assert_msg(now_ms() < end_ms, "server %d has not ended", i + 1);
@@ -199,7 +200,7 @@ int cluster_await_leader(struct cluster *cluster)
 /* Asked again: a transfer fails when the heir lags behind for too long. */
 void cluster_hand_over(struct cluster *cluster, int heir)
 {
-    int64_t end_ms = now_ms() + PATIENCE_MS;
+    int64_t end_ms = now_ms() + TEST_TIMEOUT_MS;
     int former = cluster_await_leader(cluster);
     for (int leader = former; heir >= 0 ? leader != heir : leader == former;) {
         g_autofree char *path = g_build_filename(cluster->directories[leader], "heir", NULL);
@@ -277,7 +278,7 @@ void cluster_free(struct cluster *cluster)
         g_free(cluster->failures[i]);
         peer_files_clear(&cluster->peers[i]);
     }
-    remove_tree(cluster->directory);
+    folder_remove(cluster->directory, NULL);
     close(cluster->pipe[0]);
     close(cluster->pipe[1]);
     g_free(cluster->directory);

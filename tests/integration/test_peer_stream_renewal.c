@@ -1,6 +1,6 @@
 /* test_peer_stream_renewal.c — secrets and certificates that are replaced while the servers run. */
 #include "tests/integration/peer_rig.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 
 #include <glib/gstdio.h>
 #include <string.h>
@@ -20,7 +20,7 @@ static void meet_again(void)
 /* Files that a slow disk has not given yet count from a later connection. */
 static void meet_until_said(const char *text)
 {
-    uint64_t end_ns = uv_hrtime() + PATIENCE_MS * UINT64_C(1000000);
+    uint64_t end_ns = uv_hrtime() + TEST_TIMEOUT_MS * UINT64_C(1000000);
     do {
         ck_assert_msg(uv_hrtime() < end_ns, "'%s' was not said, but: %s", text, said->str);
         meet_again();

@@ -26,7 +26,7 @@ static int stranger_dial(const struct end *end)
 static size_t stranger_hears(int socket_file, uint8_t *bytes, size_t size)
 {
     size_t got = 0;
-    uint64_t end_ms = uv_hrtime() / 1000000 + PATIENCE_MS;
+    uint64_t end_ms = uv_hrtime() / 1000000 + TEST_TIMEOUT_MS;
     for (;;) {
         ssize_t count = read(socket_file, bytes + got, size - got);
         if (count == 0 || (count < 0 && errno == ECONNRESET)) break;
@@ -174,7 +174,7 @@ START_TEST(a_crowd_of_silent_ones_does_not_keep_a_server_out)
         uint8_t heard[16];
         ck_assert_uint_eq(stranger_hears(files[i], heard, sizeof heard), 0);
     }
-    ck_assert_uint_lt(uv_hrtime() / 1000000 - begun_ms, PEER_HANDSHAKE_MS + PATIENCE_MS);
+    ck_assert_uint_lt(uv_hrtime() / 1000000 - begun_ms, PEER_HANDSHAKE_MS + TEST_TIMEOUT_MS);
 }
 END_TEST
 

@@ -1,8 +1,8 @@
 /* test_raft_guard_files.c — the guard against those holes of libraft that show on real files only:
  * H1, H2, H5, H6, H21. The others: tests/unit/controlplane/test_raft_guard*.c. */
+#include "base/files/folder.h"
 #include "tests/integration/files_rig.h"
 #include "tests/lib/ports.h"
-#include "tests/lib/scratch.h"
 
 #include <errno.h>
 #include <glib/gstdio.h>
@@ -20,7 +20,7 @@ static void set_up(void)
 {
     signal(SIGPIPE, SIG_IGN);
     directory = g_dir_make_tmp("brood-guard-XXXXXX", NULL);
-    g_snprintf(address, sizeof address, "127.0.0.1:%u", port_take());
+    g_snprintf(address, sizeof address, "127.0.0.1:%u", port_reserve());
     uv_loop_init(&files_loop);
 }
 
@@ -28,7 +28,7 @@ static void tear_down(void)
 {
     uv_run(&files_loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&files_loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
     g_free(directory);
 }
 
@@ -175,7 +175,7 @@ START_TEST(an_installation_that_failed_is_not_acknowledged_later)
     int status;
     g_autofree char *first = g_build_filename(directory, "one", NULL);
     g_autofree char *second = g_build_filename(directory, "two", NULL);
-    g_snprintf(other_address, sizeof other_address, "127.0.0.1:%u", port_take());
+    g_snprintf(other_address, sizeof other_address, "127.0.0.1:%u", port_reserve());
     ck_assert(g_mkdir(first, 0700) == 0 && g_mkdir(second, 0700) == 0);
     files_open(&one, first, 1, address, true);
     raft_set_snapshot_threshold(&one.raft, 16);
@@ -226,7 +226,7 @@ START_TEST(a_leader_with_several_writes_pending_may_be_closed)
 {
     unsigned acknowledged;
     for (int round = 0; round < 8; round++) {
-        remove_tree(directory);
+        folder_remove(directory, NULL);
         ck_assert_int_eq(g_mkdir(directory, 0700), 0);
         int status = end_and_restart(close_with_writes_pending, &acknowledged);
         ck_assert_msg(WIFEXITED(status) && WEXITSTATUS(status) == 0, "status %x", status);

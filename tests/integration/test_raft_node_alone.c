@@ -1,12 +1,12 @@
 /* test_raft_node_alone.c — one raft node, in the test's own process. */
 #include "base/error.h"
+#include "base/files/folder.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_inspect.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"
-#include "tests/lib/scratch.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -101,7 +101,7 @@ START_TEST(one_batch_at_a_time_and_each_is_ended_once)
     size_t refused_size = 64;
     struct raft_node_peer peer;
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     g_autoptr(GError) error = NULL;
     uv_loop_init(&loop);
     struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
@@ -133,7 +133,7 @@ START_TEST(one_batch_at_a_time_and_each_is_ended_once)
     ck_assert_uint_ge(again.applied, alone.applied);
     close_alone(&loop, node);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 
@@ -149,7 +149,7 @@ START_TEST(a_directory_of_an_older_format_is_refused)
 {
     uv_loop_t loop;
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     g_autofree char *mark = g_build_filename(directory, "raft.mark", NULL);
     g_autofree char *text = NULL;
     g_autoptr(GError) error = NULL;
@@ -163,7 +163,7 @@ START_TEST(a_directory_of_an_older_format_is_refused)
     ck_assert_ptr_nonnull(strstr(error->message, "an older build"));
     ck_assert(!error_is(error, ERROR_DAMAGED));
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 
@@ -171,7 +171,7 @@ START_TEST(a_directory_belongs_to_one_server)
 {
     uv_loop_t loop;
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     g_autofree char *mark = g_build_filename(directory, "raft.mark", NULL);
     g_autoptr(GError) error = NULL;
     uv_loop_init(&loop);
@@ -205,7 +205,7 @@ START_TEST(a_directory_belongs_to_one_server)
     ck_assert_ptr_null(open_alone(&loop, directory, 7, address, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "whose log that is cannot be told"));
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 
@@ -213,7 +213,7 @@ START_TEST(an_interrupted_first_start_begins_again)
 {
     uv_loop_t loop;
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     g_autoptr(GError) error = NULL;
     struct raft_directory_mark mark = {.phase = RAFT_DIRECTORY_BEGUN, .id = 1};
     g_strlcpy(mark.address, address, sizeof mark.address);
@@ -229,7 +229,7 @@ START_TEST(an_interrupted_first_start_begins_again)
     ck_assert_int_eq(raft_node_role(node), RAFT_NODE_LEADER);
     close_alone(&loop, node);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 
@@ -250,7 +250,7 @@ START_TEST(a_taken_port_is_an_error_that_says_so)
     ck_assert_ptr_nonnull(strstr(error->message, "address already in use"));
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     close(listener);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 
@@ -289,7 +289,7 @@ START_TEST(snapshots_are_taken_by_bytes_as_well_as_by_entries)
         uint64_t sequence = 0;
         struct alone alone = kinds[i], again = kinds[i];
         g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-        g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+        g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
         g_autoptr(GError) error = NULL;
         uv_loop_init(&loop);
         struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
@@ -317,7 +317,7 @@ START_TEST(snapshots_are_taken_by_bytes_as_well_as_by_entries)
         ck_assert_mem_eq(after->data, before->data, before->len);
         close_alone(&loop, node);
         ck_assert_int_eq(uv_loop_close(&loop), 0);
-        remove_tree(directory);
+        folder_remove(directory, NULL);
     }
 }
 END_TEST
@@ -329,7 +329,7 @@ START_TEST(the_next_snapshot_waits_until_the_log_is_as_long_as_the_last_one)
     uint64_t sequence = 0;
     struct alone alone = {.threshold = 32};
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     g_autoptr(GError) error = NULL;
     uv_loop_init(&loop);
     struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
@@ -340,7 +340,7 @@ START_TEST(the_next_snapshot_waits_until_the_log_is_as_long_as_the_last_one)
     ck_assert_uint_gt(write_until_snapshot(&loop, node, &alone, &sequence), 300);
     close_alone(&loop, node);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 
@@ -352,7 +352,7 @@ START_TEST(a_node_may_be_closed_while_it_takes_a_snapshot)
         uint64_t sequence = 0;
         struct alone alone = {.threshold = 64}, again = {.threshold = 64};
         g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-        g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+        g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
         g_autoptr(GError) error = NULL;
         uv_loop_init(&loop);
         struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
@@ -376,7 +376,7 @@ START_TEST(a_node_may_be_closed_while_it_takes_a_snapshot)
         ck_assert_mem_eq(after->data, before->data, before->len);
         close_alone(&loop, node);
         ck_assert_int_eq(uv_loop_close(&loop), 0);
-        remove_tree(directory);
+        folder_remove(directory, NULL);
     }
 }
 END_TEST
@@ -398,7 +398,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     struct raft_inspect check, earlier;
     struct alone alone = {.threshold = 400};
     g_autofree char *directory = g_dir_make_tmp("brood-raft-XXXXXX", NULL);
-    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_take());
+    g_autofree char *address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     g_autoptr(GError) error = NULL;
     uv_loop_init(&loop);
     ck_assert(!raft_inspect_directory(directory, 0, &check, &error));
@@ -436,7 +436,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     g_autofree char *after = listing(directory);
     ck_assert_str_eq(after, before);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
 }
 END_TEST
 

@@ -1,12 +1,12 @@
 /* test_raft_node_damage.c — every kind of damage to the files of a server alone is found, none is
  * changed for it, and what may pass is not taken for damage; a lost quorum. */
 #include "base/error.h"
+#include "base/files/folder.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"
-#include "tests/lib/scratch.h"
 
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -119,7 +119,7 @@ static void set_up(void)
 {
     int status;
     directory = g_dir_make_tmp("brood-damage-XXXXXX", NULL);
-    address = g_strdup_printf("127.0.0.1:%u", port_take());
+    address = g_strdup_printf("127.0.0.1:%u", port_reserve());
     pid_t writer = fork();
     ck_assert_int_ge(writer, 0);
     if (writer == 0) {
@@ -134,7 +134,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    remove_tree(directory);
+    folder_remove(directory, NULL);
     g_free(directory);
     g_free(address);
 }

@@ -2,7 +2,7 @@
  */
 #include "controlplane/peers/peer_hello.h"
 #include "tests/integration/raft_rig.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -33,7 +33,7 @@ const char *__asan_default_options(void)
 static int dial(const char *address)
 {
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    struct timeval limit = {.tv_sec = PATIENCE_MS / 1000};
+    struct timeval limit = {.tv_sec = TEST_TIMEOUT_MS / 1000};
     int file = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     to.sin_port = htons((uint16_t)atoi(strrchr(address, ':') + 1));
     ck_assert_int_eq(connect(file, (struct sockaddr *)&to, sizeof to), 0);

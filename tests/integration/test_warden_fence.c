@@ -238,7 +238,7 @@ static unsigned count_feeds(int device, bool *stopped)
 static void await_feed(int device)
 {
     bool stopped;
-    uint64_t latest_ms = rig_now_ms() + PATIENCE_MS;
+    uint64_t latest_ms = rig_now_ms() + TEST_TIMEOUT_MS;
     while (count_feeds(device, &stopped) == 0) {
         ck_assert_uint_lt(rig_now_ms(), latest_ms);
         usleep(10000);

@@ -154,7 +154,7 @@ START_TEST(a_dying_agent_is_started_ever_later)
         rig_lose_agent(rig);
         rig_await_ready(rig);
         ck_assert_uint_ge(rig_now_ms() - lost_ms, delays_ms[i]);
-        ck_assert_uint_lt(rig_now_ms() - lost_ms, delays_ms[i] + PATIENCE_MS);
+        ck_assert_uint_lt(rig_now_ms() - lost_ms, delays_ms[i] + TEST_TIMEOUT_MS);
         ck_assert_uint_eq(rig->hello.agent_starts, i + 1);
     }
     rig_free(rig);
@@ -216,7 +216,7 @@ static void lose_warden(struct rig *rig)
 /* A guardian that is not `other`; the time that it takes to appear is waited for. */
 static pid_t await_guardian(struct rig *rig, pid_t other)
 {
-    uint64_t deadline_ms = rig_now_ms() + PATIENCE_MS;
+    uint64_t deadline_ms = rig_now_ms() + TEST_TIMEOUT_MS;
     pid_t guardian;
     while ((guardian = rig_find_guardian(rig)) == 0 || guardian == other)
         ck_assert_msg(rig_now_ms() < deadline_ms, "there is no guardian");

@@ -193,7 +193,7 @@ void rig_free(struct rig *rig)
 int rig_await_exit(struct rig *rig)
 {
     int status = 0;
-    uint64_t deadline_ms = rig_now_ms() + 2 * PATIENCE_MS;
+    uint64_t deadline_ms = rig_now_ms() + 2 * TEST_TIMEOUT_MS;
     while (waitpid(rig->warden, &status, WNOHANG) == 0) {
         ck_assert_msg(rig_now_ms() < deadline_ms, "the warden does not end");
         pause_ms(2);
@@ -207,8 +207,8 @@ int rig_await_exit(struct rig *rig)
 static void await_readable(int descriptor)
 {
     struct pollfd polled = {.fd = descriptor, .events = POLLIN};
-    int ready = poll(&polled, 1, PATIENCE_MS);
-    ck_assert_msg(ready == 1, "nothing has come in %d ms", PATIENCE_MS);
+    int ready = poll(&polled, 1, TEST_TIMEOUT_MS);
+    ck_assert_msg(ready == 1, "nothing has come in %d ms", TEST_TIMEOUT_MS);
 }
 
 static void await_relay(struct rig *rig)
@@ -435,7 +435,7 @@ pid_t rig_find_guardian(const struct rig *rig)
 
 void rig_await_death(pid_t pid)
 {
-    uint64_t deadline_ms = rig_now_ms() + PATIENCE_MS;
+    uint64_t deadline_ms = rig_now_ms() + TEST_TIMEOUT_MS;
     while (rig_is_alive(pid)) {
         ck_assert_msg(rig_now_ms() < deadline_ms, "process %d lives on", pid);
         pause_ms(1);

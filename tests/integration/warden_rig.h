@@ -3,7 +3,7 @@
 #ifndef BROOD_TESTS_INTEGRATION_WARDEN_RIG_H
 #define BROOD_TESTS_INTEGRATION_WARDEN_RIG_H
 
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include "warden/protocol.h"
 #include <stdbool.h>
 #include <stddef.h>

@@ -23,7 +23,7 @@ static int bind_to(int type, unsigned port)
 
 /* A datagram socket of the same number is the sign that the port is taken: it can be bound once,
  * and goes with the process. */
-unsigned port_take(void)
+unsigned port_reserve(void)
 {
     static unsigned tried;
     for (; tried < PORT_COUNT; tried++) {

@@ -4,6 +4,6 @@
 
 /* A TCP port on which nobody listens, and which no other test is given before this process has
  * ended. It stays good for a server that is closed and opened again. */
-unsigned port_take(void);
+unsigned port_reserve(void);
 
 #endif

@@ -62,7 +62,7 @@ __attribute__((cold)) static bool add_slab(size_t bin)
 }
 
 /* NULL: ask glibc. */
-static inline void *take(size_t size)
+static inline void *allocate(size_t size)
 {
     size_t bin = (size - 1) / STEP;
     if (bin >= BINS || (free_lists[bin] == NULL && !add_slab(bin))) return NULL;
@@ -76,14 +76,14 @@ static inline void *take(size_t size)
 
 void *malloc(size_t size)
 {
-    void *memory = take(size);
+    void *memory = allocate(size);
     return memory != NULL ? memory : __libc_malloc(size);
 }
 
 void *calloc(size_t count, size_t size)
 {
     size_t total;
-    void *memory = __builtin_mul_overflow(count, size, &total) ? NULL : take(total);
+    void *memory = __builtin_mul_overflow(count, size, &total) ? NULL : allocate(total);
     if (memory == NULL) return __libc_calloc(count, size);
     explicit_bzero(memory, total); /* gcc would inline memset as `rep stos`, which starts slowly */
     return memory;

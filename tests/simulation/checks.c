@@ -7,7 +7,7 @@
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/node.h"
-#include "tests/simulation/process_habits.h"
+#include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include <raft.h>
@@ -16,7 +16,7 @@
 #define DIGEST_EVERY 100 /* revisions */
 
 /* The history of one name. */
-struct past {
+struct history {
     uint64_t epoch; /* of the newest start */
     uint32_t incarnation;
     unsigned node, starts;
@@ -25,7 +25,7 @@ struct past {
 static struct {
     struct checks_options options;
     GPtrArray *live;       /* struct task * */
-    GHashTable *pasts;     /* name → struct past */
+    GHashTable *histories; /* name → struct history */
     GHashTable *entries;   /* revision → digest of the entry that was applied there */
     GHashTable *digests;   /* revision → digest of the state */
     GHashTable *events;    /* struct event *, referenced → its digest */
@@ -33,8 +33,8 @@ static struct {
     GHashTable *lost;      /* names of nodes that were called lost, and have not come back */
     uint64_t applied;      /* the highest revision that any server has had */
     uint64_t acknowledged; /* the highest revision acknowledged to an operator */
-    unsigned excused[NODES_MAX + 1];
-    uint64_t excused_overlaps;
+    unsigned exempt[NODES_MAX + 1];
+    uint64_t exempt_overlaps;
     moment recovered_at; /* the last time; 0: never */
 } checks;
 
@@ -44,7 +44,7 @@ void checks_open(const struct checks_options *options)
     checks.options = *options;
     rollouts_open();
     checks.live = g_ptr_array_new();
-    checks.pasts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.entries = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     checks.digests = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     checks.events = g_hash_table_new_full(NULL, NULL, (GDestroyNotify)event_unref, NULL);
@@ -55,7 +55,7 @@ void checks_open(const struct checks_options *options)
 void checks_close(void)
 {
     g_ptr_array_unref(checks.live);
-    g_hash_table_unref(checks.pasts);
+    g_hash_table_unref(checks.histories);
     g_hash_table_unref(checks.entries);
     g_hash_table_unref(checks.digests);
     g_hash_table_unref(checks.events);
@@ -84,16 +84,16 @@ static uint64_t digest_of(const uint8_t *bytes, size_t size)
 
 /* ---- at most one */
 
-void checks_excuse(unsigned node, bool excused)
+void checks_exempt(unsigned node, bool exempt)
 {
-    checks.excused[node] += excused ? 1u : -1u;
-    for (guint i = 0; checks.excused[node] == 0 && i < checks.live->len; i++) {
+    checks.exempt[node] += exempt ? 1u : -1u;
+    for (guint i = 0; checks.exempt[node] == 0 && i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
         for (guint j = 0; j < checks.live->len; j++) {
             const struct task *other = checks.live->pdata[j];
             if (task->node != node || other->node == node) continue;
             if (process_may_overlap(task->name)) continue;
-            if (strcmp(task->name, other->name) == 0 && checks.excused[other->node] == 0) {
+            if (strcmp(task->name, other->name) == 0 && checks.exempt[other->node] == 0) {
                 world_fail("%s lives on n%u and n%u, long after the clocks ran again", task->name,
                            task->node, other->node);
             }
@@ -111,8 +111,8 @@ static void check_alone(const struct task *task)
             continue;
         }
         if (task->epoch == other->epoch && task->incarnation == other->incarnation) continue;
-        if (checks.excused[task->node] > 0 || checks.excused[other->node] > 0) {
-            checks.excused_overlaps++;
+        if (checks.exempt[task->node] > 0 || checks.exempt[other->node] > 0) {
+            checks.exempt_overlaps++;
             continue;
         }
         world_fail("two of %s live: epoch %" G_GUINT64_FORMAT
@@ -124,30 +124,30 @@ static void check_alone(const struct task *task)
 
 static void check_fence_grows(const struct task *task)
 {
-    struct past *past = g_hash_table_lookup(checks.pasts, task->name);
-    if (past == NULL) {
-        past = g_new0(struct past, 1);
-        g_hash_table_insert(checks.pasts, g_strdup(task->name), past);
+    struct history *history = g_hash_table_lookup(checks.histories, task->name);
+    if (history == NULL) {
+        history = g_new0(struct history, 1);
+        g_hash_table_insert(checks.histories, g_strdup(task->name), history);
     } else {
-        bool grows = task->epoch > past->epoch ||
-                     (task->epoch == past->epoch && task->incarnation > past->incarnation);
+        bool grows = task->epoch > history->epoch ||
+                     (task->epoch == history->epoch && task->incarnation > history->incarnation);
         /* A recovery may make the older of two overlapping epochs current again: docs/RECOVERY.md.
          */
         bool revived = checks.recovered_at != 0 && process_may_overlap(task->name) &&
-                       task->epoch < past->epoch && task->incarnation > 1;
+                       task->epoch < history->epoch && task->incarnation > 1;
         if (!grows && !revived) {
             world_fail("the fence of %s does not grow: %" G_GUINT64_FORMAT
                        "/%u on n%u after %" G_GUINT64_FORMAT "/%u",
-                       task->name, task->epoch, task->incarnation, task->node, past->epoch,
-                       past->incarnation);
+                       task->name, task->epoch, task->incarnation, task->node, history->epoch,
+                       history->incarnation);
         }
-        if (task->epoch == past->epoch) coverage_count(COVERED_RESTARTED);
-        if (task->node != past->node) coverage_count(COVERED_MOVED);
+        if (task->epoch == history->epoch) coverage_count(COVERED_RESTARTED);
+        if (task->node != history->node) coverage_count(COVERED_MOVED);
     }
-    past->starts++;
-    past->epoch = task->epoch;
-    past->incarnation = task->incarnation;
-    past->node = task->node;
+    history->starts++;
+    history->epoch = task->epoch;
+    history->incarnation = task->incarnation;
+    history->node = task->node;
 }
 
 void checks_began(const struct task *task)
@@ -183,7 +183,7 @@ void checks_lease_ended(unsigned node)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
-        if (task->node != node || !task->fence || checks.excused[node] > 0) continue;
+        if (task->node != node || !task->fence || checks.exempt[node] > 0) continue;
         world_fail("%s %" G_GUINT64_FORMAT "/%u on n%u lives beyond its lease", task->name,
                    task->epoch, task->incarnation, node);
     }
@@ -232,7 +232,7 @@ void checks_node_leaves(unsigned node)
     (void)node;
 }
 
-bool checks_lives(const char *name, uint64_t *epoch, unsigned *node)
+bool checks_is_running(const char *name, uint64_t *epoch, unsigned *node)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
@@ -246,8 +246,8 @@ bool checks_lives(const char *name, uint64_t *epoch, unsigned *node)
 
 unsigned checks_starts(const char *name)
 {
-    const struct past *past = g_hash_table_lookup(checks.pasts, name);
-    return past != NULL ? past->starts : 0;
+    const struct history *history = g_hash_table_lookup(checks.histories, name);
+    return history != NULL ? history->starts : 0;
 }
 
 /* ---- one history, alike on all servers; nothing acknowledged is lost, nothing done twice */
@@ -284,8 +284,8 @@ static void check_entry(uint64_t revision, const uint8_t *bytes, size_t size)
     }
 }
 
-static void look_at(const struct state *state, const uint8_t *bytes, size_t size,
-                    const struct apply_result *result)
+static void check_state(const struct state *state, const uint8_t *bytes, size_t size,
+                        const struct apply_result *result)
 {
     struct entry_header header;
     if (!entry_read_header(bytes, size, &header) || result->fault.code != FAULT_NONE) return;
@@ -318,7 +318,7 @@ struct place_in_order {
     bool first;
 };
 
-static bool look_before(const struct child_record *other, void *data)
+static bool check_earlier(const struct child_record *other, void *data)
 {
     struct place_in_order *place = data;
     bool before =
@@ -336,7 +336,7 @@ static bool starts_before_the_rest(const struct state *state, const struct child
     if (state_supervisor(state, child->spec->supervisor)->spec->strategy !=
         BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
         return false;
-    state_each_supervised(state, child->spec->supervisor, look_before, &place);
+    state_each_supervised(state, child->spec->supervisor, check_earlier, &place);
     return place.first;
 }
 
@@ -347,7 +347,7 @@ static void check_all_stopped(const struct state *state, const char *supervisor)
         const struct task *task = checks.live->pdata[i];
         const struct child_record *child = state_child(state, task->name);
         if (child == NULL || strcmp(child->spec->supervisor, supervisor) != 0) continue;
-        if (child->rare->turn == TURN(NONE) || checks.excused[task->node] > 0) continue;
+        if (child->rare->turn == TURN(NONE) || checks.exempt[task->node] > 0) continue;
         bool is_older = task->epoch != child->epoch || child->node == NULL;
         if (is_older && process_may_overlap(task->name)) continue;
         /* A stray from before a recovery: its name is held back, which check_alone verifies. */
@@ -384,7 +384,7 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
     uint64_t key = digest_add(digest_add(1, header.proposer), header.sequence);
     const uint64_t *before = g_hash_table_lookup(checks.done, &key);
     if (before == NULL) {
-        look_at(state, bytes, size, result);
+        check_state(state, bytes, size, result);
         follow_supervisors(state);
         rollouts_check(state);
         g_hash_table_insert(checks.done, g_memdup2(&key, sizeof key),
@@ -513,7 +513,7 @@ static bool visit_child(const struct child_record *child, void *data)
     struct settling *settling = data;
     uint64_t epoch = 0;
     unsigned node = 0;
-    bool lives = checks_lives(child->name, &epoch, &node), room = false;
+    bool lives = checks_is_running(child->name, &epoch, &node), room = false;
     const char *reason = child->reason != NULL ? child->reason : "";
     state_each_node(settling->state, NULL, has_room, &room);
     if (child->removing) {
@@ -543,7 +543,7 @@ static bool visit_child(const struct child_record *child, void *data)
     return settling->why == NULL;
 }
 
-static char *find_strays(const struct state *state)
+static char *find_orphans(const struct state *state)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
@@ -579,5 +579,5 @@ char *checks_unsettled(bool *waits)
     if (rolling != NULL) return rolling;
     state_each_child(settling.state, NULL, visit_child, &settling);
     *waits = settling.waits;
-    return settling.why != NULL ? settling.why : find_strays(settling.state);
+    return settling.why != NULL ? settling.why : find_orphans(settling.state);
 }

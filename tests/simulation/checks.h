@@ -23,11 +23,11 @@ void checks_lease(unsigned node, uint64_t end_ms);
 /* That lease has ended, and the warden runs. */
 void checks_lease_ended(unsigned node);
 /* Ignores violations on this node, which cannot fence in time and so is outside the assumptions. */
-void checks_excuse(unsigned node, bool excused);
+void checks_exempt(unsigned node, bool exempt);
 void checks_warden_died(unsigned node);
 void checks_node_leaves(unsigned node);
 /* Does a process of this name live? Of which epoch? */
-bool checks_lives(const char *name, uint64_t *epoch, unsigned *node);
+bool checks_is_running(const char *name, uint64_t *epoch, unsigned *node);
 
 /* How often was it started? */
 unsigned checks_starts(const char *name);

@@ -6,7 +6,7 @@ uint64_t coverage[COVERED_COUNT];
 static const char *const names[COVERED_COUNT] = {
     [COVERED_PARTITION] = "partition",
     [COVERED_ONE_WAY] = "one-way cut",
-    [COVERED_BAD_WEATHER] = "bad weather",
+    [COVERED_LOSSY_NETWORK] = "lossy network",
     [COVERED_MESSAGE_LOST] = "message lost",
     [COVERED_MESSAGE_TWICE] = "message twice",
     [COVERED_SERVER_KILLED] = "server killed",
@@ -45,7 +45,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_CONFLICT] = "the older of two answered",
     [COVERED_STARTED] = "started",
     [COVERED_RESTARTED] = "restarted by its agent",
-    [COVERED_STUBBORN_KILLED] = "killed as it would not stop",
+    [COVERED_KILLED_AFTER_SIGTERM] = "killed as it would not stop",
     [COVERED_GRANDCHILD_OUTLIVED] = "outlived by a grandchild",
     [COVERED_LIMIT_REACHED] = "restart budget spent",
     [COVERED_START_REFUSED] = "start refused by the warden",

@@ -255,7 +255,7 @@ struct received {
     const void *message;
 };
 
-static void hear(void *data)
+static void deliver(void *data)
 {
     const struct received *received = data;
     if (received->node->hooks != NULL) dispatch(received->node->hooks, received->message);
@@ -266,7 +266,7 @@ static void on_message(void *data, const void *message, size_t size)
     struct agent_node *node = data;
     struct received received = {node, message};
     (void)size;
-    if (node->running != NULL) loop_turn(&node->running->loop, hear, &received);
+    if (node->running != NULL) loop_turn(&node->running->loop, deliver, &received);
 }
 
 static struct agent_node *node_of_link(struct warden_link *link)
@@ -297,11 +297,11 @@ void warden_link_close(struct warden_link *link)
     if (link != NULL) node_of_link(link)->hooks = NULL;
 }
 
-static bool tell(struct warden_link *link, const void *message, size_t size, GError **error)
+static bool send_message(struct warden_link *link, const void *message, size_t size, GError **error)
 {
     struct agent_node *node = node_of_link(link);
     if (!node->warden.alive) return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
-    kernel_tell_warden(node->kernel, message, size);
+    kernel_send_to_warden(node->kernel, message, size);
     return true;
 }
 
@@ -338,7 +338,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
     add_strings(bytes, directory);
     message.header = warden_header(WARDEN_START, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
-    return tell(link, bytes->data, bytes->len, error);
+    return send_message(link, bytes->data, bytes->len, error);
 }
 
 bool warden_link_runner_request(struct warden_link *link, const struct warden_identity *identity,
@@ -354,7 +354,7 @@ bool warden_link_signal(struct warden_link *link, const struct warden_identity *
     struct warden_signal message = {.header = warden_header(WARDEN_SIGNAL, sizeof message),
                                     .identity = *identity,
                                     .signal = signal};
-    return tell(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, error);
 }
 
 bool warden_link_stop(struct warden_link *link, const struct warden_identity *identity, int signal,
@@ -364,7 +364,7 @@ bool warden_link_stop(struct warden_link *link, const struct warden_identity *id
                                   .identity = *identity,
                                   .signal = signal,
                                   .kill_after_ms = kill_after_ms};
-    return tell(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, error);
 }
 
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
@@ -374,7 +374,7 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
                                   .identity = *identity,
                                   .extend = 1,
                                   .kill_after_ms = kill_after_ms};
-    return tell(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, error);
 }
 
 bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms, GError **error)
@@ -382,7 +382,7 @@ bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease
     struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
                                    .end_ms = end_ms,
                                    .lease_ms = lease_ms};
-    return tell(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, error);
 }
 
 static struct agent_node *node_of_socket(int socket)
@@ -397,7 +397,7 @@ void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
     struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
                                    .end_ms = end_ms,
                                    .lease_ms = lease_ms};
-    if (node->warden.alive) kernel_tell_warden(node->kernel, &message, sizeof message);
+    if (node->warden.alive) kernel_send_to_warden(node->kernel, &message, sizeof message);
 }
 
 static void kill_hanging(void *data)
@@ -417,7 +417,7 @@ bool warden_link_forget(struct warden_link *link, const struct warden_identity *
 {
     struct warden_forget message = {.header = warden_header(WARDEN_FORGET, sizeof message),
                                     .identity = *identity};
-    return tell(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, error);
 }
 
 bool warden_link_serving(struct warden_link *link, GError **error)
@@ -430,7 +430,7 @@ bool warden_link_serving(struct warden_link *link, GError **error)
 bool warden_link_shutdown(struct warden_link *link, GError **error)
 {
     struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
-    return tell(link, &message, sizeof message, error);
+    return send_message(link, &message, sizeof message, error);
 }
 
 /* ---- agent/stop_signal.h, of which each agent in this process has one */

@@ -52,7 +52,7 @@ struct channel_call {
     void *data;
     enum channel_outcome outcome;
     struct channel_line line;
-    char *answer;
+    char *response;
 };
 
 static char *words_of(const struct warden_identity *identity, const char *what)
@@ -66,7 +66,7 @@ static bool lives(const struct agent_node *node, const struct warden_identity *i
     const struct cgroup *cgroup = kernel_find_cgroup(node->kernel, identity);
     for (guint i = 0; cgroup != NULL && i < cgroup->tasks->len; i++) {
         const struct task *task = cgroup->tasks->pdata[i];
-        if (task->main && task->executed && !task->doomed && !task->ended) return true;
+        if (task->main && task->executed && !task->dying && !task->ended) return true;
     }
     return false;
 }
@@ -75,7 +75,7 @@ static void call_free(void *data)
 {
     struct channel_call *call = data;
     g_free(call->text);
-    g_free(call->answer);
+    g_free(call->response);
     g_free(call);
 }
 
@@ -146,7 +146,7 @@ struct channel_call *channel_send(struct channels *channels, const struct channe
 }
 
 struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,
-                                     const char *const *answers, enum channel_outcome *refusal)
+                                     const char *const *responses, enum channel_outcome *refusal)
 {
     static const char *const types[] = {"resume",  "resume", "resume", "resume", "resume",
                                         "restart", "ignore", "",       "resume", "resume"};
@@ -158,10 +158,10 @@ struct channel_call *channel_request(struct channels *channels, const struct cha
     moment delay = drawn % 7 == 0 ? drawn / 7 % (3 * SECOND) : drawn / 7 % (200 * MILLISECOND);
     const char *type = types[drawn / 100 % G_N_ELEMENTS(types)];
     (void)channels;
-    (void)answers;
+    (void)responses;
     g_strlcpy(call->line.type, type, sizeof call->line.type);
-    call->answer = g_strdup_printf("\"%s at %" G_GUINT64_FORMAT "\"", words, world_now());
-    call->line.state = (struct json_text){call->answer, strlen(call->answer)};
+    call->response = g_strdup_printf("\"%s at %" G_GUINT64_FORMAT "\"", words, world_now());
+    call->line.state = (struct json_text){call->response, strlen(call->response)};
     if (type[0] == '\0' || delay > order->timeout_ms * MILLISECOND) {
         call->outcome = CHANNEL_TIMEOUT;
         delay = order->timeout_ms * MILLISECOND;

@@ -13,7 +13,7 @@ struct client {
 struct client_call {
     gatomicrefcount references; /* the client's, the timer's, the request's */
     struct client *client;      /* NULL: it is over */
-    void (*done)(const struct client_response *answer, void *data);
+    void (*done)(const struct client_response *response, void *data);
     void *data;
 };
 
@@ -34,12 +34,12 @@ static void call_double(void *data)
     call_ref(data);
 }
 
-static void call_finish(struct client_call *call, const struct client_response *answer)
+static void call_finish(struct client_call *call, const struct client_response *response)
 {
     if (call->client == NULL) return;
     g_ptr_array_remove(call->client->calls, call);
     call->client = NULL;
-    call->done(answer, call->data);
+    call->done(response, call->data);
     call_unref(call);
 }
 
@@ -113,30 +113,30 @@ static void time_out(void *data)
     call_unref(call);
 }
 
-struct heard {
+struct delivery {
     struct client_call *call;
-    const struct answer *answer;
+    const struct response *response;
 };
 
-static void hear(void *data)
+static void deliver(void *data)
 {
-    const struct heard *heard = data;
-    const struct answer *answer = heard->answer;
-    struct client_response given = {.outcome = CLIENT_RESPONDED, .status = answer->status};
-    given.body = answer->text != NULL ? answer->text : "";
+    const struct delivery *delivery = data;
+    const struct response *response = delivery->response;
+    struct client_response given = {.outcome = CLIENT_RESPONDED, .status = response->status};
+    given.body = response->text != NULL ? response->text : "";
     given.size = strlen(given.body);
-    if (answer->status == 0) {
+    if (response->status == 0) {
         given.outcome = CLIENT_UNREACHABLE;
         given.error = "refused";
     }
-    call_finish(heard->call, &given);
+    call_finish(delivery->call, &given);
 }
 
-static void answered(void *data, const struct answer *answer)
+static void responded(void *data, const struct response *response)
 {
     struct client_call *call = data;
-    struct heard heard = {call, answer};
-    if (call->client != NULL) loop_turn(call->client->loop, hear, &heard);
+    struct delivery delivery = {call, response};
+    if (call->client != NULL) loop_turn(call->client->loop, deliver, &delivery);
     call_unref(call);
 }
 
@@ -160,7 +160,7 @@ struct client_call *client_send(struct client *client, const struct client_reque
     request->from = node_of_process(process)->network;
     request->caller = process;
     request->caller_life = process->life;
-    request->answered = answered;
+    request->responded = responded;
     request->lost = call_unref;
     request->doubled = call_double;
     request->data = call_ref(call);

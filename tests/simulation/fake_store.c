@@ -112,19 +112,19 @@ bool store_note_end(struct store *store, const Brood__ChildStatus *status, GErro
     return same || store_forget(store, status->name, error);
 }
 
-struct finding {
+struct visitor {
     void (*found)(const Brood__AgentRecord *record, void *data);
     void *data;
 };
 
 static gboolean find_one(gpointer name, gpointer bytes, gpointer data)
 {
-    const struct finding *finding = data;
+    const struct visitor *visitor = data;
     size_t size;
     const uint8_t *packed = g_bytes_get_data(bytes, &size);
     Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, packed);
     (void)name;
-    finding->found(record, finding->data);
+    visitor->found(record, visitor->data);
     brood__agent_record__free_unpacked(record, NULL);
     return FALSE;
 }
@@ -132,9 +132,9 @@ static gboolean find_one(gpointer name, gpointer bytes, gpointer data)
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error)
 {
-    struct finding finding = {found, data};
+    struct visitor visitor = {found, data};
     (void)error;
-    g_tree_foreach(disk_of(store)->records, find_one, &finding);
+    g_tree_foreach(disk_of(store)->records, find_one, &visitor);
     return true;
 }
 

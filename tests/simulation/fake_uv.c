@@ -18,7 +18,7 @@ struct inner {
     GQueue tasks;       /* struct task *: done callbacks of work */
     GPtrArray *closing; /* uv_handle_t * with its close_cb */
     const uv_timer_t *firing;
-    bool turning, stopped, stop_told;
+    bool turning, stopped, stop_requested;
     moment wake_at;
     unsigned wakes; /* only the last one that was set counts */
     void (*on_stop)(void *data);
@@ -197,8 +197,8 @@ void loop_turn(uv_loop_t *loop, void (*io)(void *data), void *data)
     run_closings(inner);
     if (!inner->stopped) turn(inner);
     inner->turning = false;
-    if (inner->stopped && !inner->stop_told) {
-        inner->stop_told = true;
+    if (inner->stopped && !inner->stop_requested) {
+        inner->stop_requested = true;
         if (inner->on_stop != NULL) inner->on_stop(inner->on_stop_data);
         return; /* which may have freed the loop */
     }

@@ -9,7 +9,7 @@
 
 #define RATE_ZERO 10000
 #define STEP_ZERO 100000
-#define EXCUSE_AFTER (3 * SECOND) /* the time that a thawed node has for fencing */
+#define EXEMPT_AFTER (3 * SECOND) /* the time that a thawed node has for fencing */
 
 static const struct {
     const char *name;
@@ -23,7 +23,7 @@ static const struct {
     [FAULT_CUT_ONE_WAY] = {"cut-one-way", COVERED_ONE_WAY, true, false, 6},
     [FAULT_CUT_SERVER] = {"cut-server", COVERED_PARTITION, false, false, 6},
     [FAULT_ISOLATE_SERVER] = {"isolate-server", COVERED_PARTITION, false, false, 6},
-    [FAULT_WEATHER] = {"weather", COVERED_BAD_WEATHER, false, false, 5},
+    [FAULT_LOSSY_NETWORK] = {"lossy-network", COVERED_LOSSY_NETWORK, false, false, 5},
     [FAULT_KILL_SERVER] = {"kill-server", COVERED_SERVER_KILLED, false, true, 8},
     [FAULT_KILL_LEADER] = {"kill-leader", COVERED_SERVER_KILLED, false, true, 5},
     [FAULT_KILL_ALL_SERVERS] = {"kill-servers", COVERED_SERVER_KILLED, false, false, 2},
@@ -73,7 +73,7 @@ char *fault_text(const struct fault_event *fault)
 static void change_cut(unsigned from, unsigned to, bool cut)
 {
     if (cut) network_cut(from, to);
-    else network_mend(from, to);
+    else network_heal(from, to);
 }
 
 static void cut_node(unsigned node, unsigned servers, bool there, bool back, bool cut)
@@ -127,16 +127,16 @@ static unsigned leader_number(unsigned otherwise)
     return leader != NULL ? leader->number : otherwise;
 }
 
-static void begin_weather(unsigned level)
+static void begin_lossy_network(unsigned level)
 {
-    struct network_weather weather = {
+    struct network_conditions conditions = {
         .delay_max = level * 160 * MILLISECOND, .lost = level * 40, .duplicated = level * 30};
-    network_set_weather(&weather);
+    network_set_conditions(&conditions);
 }
 
-static void unexcuse(void *data)
+static void end_exemption(void *data)
 {
-    checks_excuse(GPOINTER_TO_UINT(data), false);
+    checks_exempt(GPOINTER_TO_UINT(data), false);
 }
 
 static void end_recovery(void)
@@ -151,8 +151,8 @@ static void begin_at_servers(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_SERVER: cut_server(fault->target, false, true); break;
     case FAULT_ISOLATE_SERVER: cut_server(fault->target, true, true); break;
-    case FAULT_WEATHER:
-        begin_weather(fault->other);
+    case FAULT_LOSSY_NETWORK:
+        begin_lossy_network(fault->other);
         server_hang_up(fault->target); /* a false alarm */
         break;
     case FAULT_KILL_LEADER:
@@ -184,7 +184,7 @@ static void end_at_servers(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_SERVER: cut_server(fault->target, false, false); break;
     case FAULT_ISOLATE_SERVER: cut_server(fault->target, true, false); break;
-    case FAULT_WEATHER: begin_weather(0); break;
+    case FAULT_LOSSY_NETWORK: begin_lossy_network(0); break;
     case FAULT_KILL_LEADER:
     case FAULT_KILL_SERVER: server_boot(fault->target); break;
     case FAULT_KILL_ALL_SERVERS:
@@ -209,7 +209,7 @@ static void end_at_servers(struct running *running)
     }
 }
 
-static void mend_node(void *data)
+static void heal_node(void *data)
 {
     cut_node(GPOINTER_TO_UINT(data), ~0u, true, true, false);
 }
@@ -244,7 +244,7 @@ static void begin_at_nodes(struct running *running)
     case FAULT_KILL_BOTH: node_kill_both(fault->target); break;
     case FAULT_REBOOT: node_reboot(fault->target, fault->lasts); break;
     case FAULT_SUSPEND:
-        checks_excuse(fault->target, true);
+        checks_exempt(fault->target, true);
         node_suspend(fault->target);
         break;
     case FAULT_LEAVE: node_leave(fault->target); break;
@@ -253,7 +253,7 @@ static void begin_at_nodes(struct running *running)
         node->disk.space = node->disk.used;
         if (fault->other > 2) {
             cut_node(fault->target, ~0u, true, true, true);
-            world_in(fault->lasts * 9 / 10, NULL, mend_node, NULL, GUINT_TO_POINTER(fault->target));
+            world_in(fault->lasts * 9 / 10, NULL, heal_node, NULL, GUINT_TO_POINTER(fault->target));
         }
         if (fault->other > 0)
             world_in(fault->lasts - MIN(fault->lasts, 50 * MILLISECOND), NULL, end_with_disk,
@@ -284,7 +284,7 @@ static void end_at_nodes(struct running *running)
     case FAULT_STOP_WARDEN: continue_process(running, &node->warden); break;
     case FAULT_SUSPEND:
         if (node->machine.suspended) node_resume(fault->target);
-        world_in(EXCUSE_AFTER, NULL, unexcuse, NULL, GUINT_TO_POINTER(fault->target));
+        world_in(EXEMPT_AFTER, NULL, end_exemption, NULL, GUINT_TO_POINTER(fault->target));
         break;
     case FAULT_AGENT_DISK: node->disk.failing = false; break;
     case FAULT_KILL_BOTH:
@@ -295,7 +295,7 @@ static void end_at_nodes(struct running *running)
     }
 }
 
-static void mend_stale(void *data)
+static void heal_stale(void *data)
 {
     struct running *running = data;
     cut_server(running->server, false, false);
@@ -324,7 +324,7 @@ static void make_stale(struct running *running)
 static void end_stale(const struct running *running)
 {
     continue_process(running, &server_get(running->server)->process);
-    world_in(2 * SECOND, NULL, mend_stale, g_free, g_memdup2(running, sizeof *running));
+    world_in(2 * SECOND, NULL, heal_stale, g_free, g_memdup2(running, sizeof *running));
 }
 
 static void finish(void *data)
@@ -425,7 +425,7 @@ static unsigned draw_other(enum fault_kind kind)
         return (unsigned)random_between(RANDOM_FAULTS, 1, (1u << servers_count()) - 2);
     case FAULT_CUT_ONE_WAY: return (unsigned)random_below(RANDOM_FAULTS, 2);
     case FAULT_AGENT_DISK: return (unsigned)random_below(RANDOM_FAULTS, 5);
-    case FAULT_WEATHER: return (unsigned)random_between(RANDOM_FAULTS, 1, 5);
+    case FAULT_LOSSY_NETWORK: return (unsigned)random_between(RANDOM_FAULTS, 1, 5);
     case FAULT_SLOW_DISK: return (unsigned)random_between(RANDOM_FAULTS, 20, 2500);
     case FAULT_CLOCK_RATE: return (unsigned)random_between(RANDOM_FAULTS, 0, 2 * RATE_ZERO);
     case FAULT_CLOCK_STEP:

@@ -11,7 +11,7 @@ enum fault_kind {
     FAULT_CUT_ONE_WAY,    /* from a node to the servers, or the reverse (`other` 1) */
     FAULT_CUT_SERVER,     /* a server from the others; nodes reach it */
     FAULT_ISOLATE_SERVER, /* from everybody */
-    FAULT_WEATHER,        /* `target`: how bad */
+    FAULT_LOSSY_NETWORK,  /* `target`: how bad */
     FAULT_KILL_SERVER,    /* starts again after the time */
     FAULT_KILL_LEADER,
     FAULT_KILL_ALL_SERVERS,

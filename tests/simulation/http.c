@@ -45,10 +45,10 @@ static void drop_arrival(void *data)
     g_free(arrival);
 }
 
-static void take_arrival(void *data)
+static void on_arrival(void *data)
 {
     struct arrival *arrival = data;
-    server_take(arrival->server, arrival->request);
+    server_receive(arrival->server, arrival->request);
     g_free(arrival);
 }
 
@@ -58,12 +58,12 @@ static void arrive(void *data)
     struct arrival *arrival = data;
     struct server *server = server_get(arrival->server);
     if (!server->process.alive) {
-        struct answer none = {.status = 0};
+        struct response none = {.status = 0};
         http_respond(arrival->request, server->network, &none);
         g_free(arrival);
         return;
     }
-    world_in(0, &server->process, take_arrival, drop_arrival, arrival);
+    world_in(0, &server->process, on_arrival, drop_arrival, arrival);
 }
 
 void http_send(struct request *request, unsigned number)
@@ -76,52 +76,52 @@ void http_send(struct request *request, unsigned number)
         *twice = (struct arrival){request_copy(request), number};
         request->doubled(request->data);
         coverage_count(COVERED_MESSAGE_TWICE);
-        network_send(request->from, server->network, NETWORK_EXCHANGE, NULL, arrive, drop_arrival,
+        network_send(request->from, server->network, NETWORK_MESSAGE, NULL, arrive, drop_arrival,
                      twice);
     }
-    network_send(request->from, server->network, NETWORK_EXCHANGE, NULL, arrive, drop_arrival,
+    network_send(request->from, server->network, NETWORK_MESSAGE, NULL, arrive, drop_arrival,
                  arrival);
 }
 
 /* ---- and back */
 
-struct reply {
+struct delivery {
     struct request *request;
-    struct answer answer;
+    struct response response;
 };
 
-static void reply_free(struct reply *reply)
+static void delivery_free(struct delivery *delivery)
 {
-    g_free(reply->answer.text);
-    request_free(reply->request);
-    g_free(reply);
+    g_free(delivery->response.text);
+    request_free(delivery->request);
+    g_free(delivery);
 }
 
-static void drop_reply(void *data)
+static void drop_response(void *data)
 {
-    struct reply *reply = data;
-    if (reply->request->lost != NULL) reply->request->lost(reply->request->data);
-    reply_free(reply);
+    struct delivery *delivery = data;
+    if (delivery->request->lost != NULL) delivery->request->lost(delivery->request->data);
+    delivery_free(delivery);
 }
 
-static void take_reply(void *data)
+static void deliver_response(void *data)
 {
-    struct reply *reply = data;
-    reply->request->answered(reply->request->data, &reply->answer);
-    reply_free(reply);
+    struct delivery *delivery = data;
+    delivery->request->responded(delivery->request->data, &delivery->response);
+    delivery_free(delivery);
 }
 
-void http_respond(struct request *request, unsigned machine, const struct answer *answer)
+void http_respond(struct request *request, unsigned machine, const struct response *response)
 {
-    struct reply *reply = g_new(struct reply, 1);
-    *reply = (struct reply){request, *answer};
+    struct delivery *delivery = g_new(struct delivery, 1);
+    *delivery = (struct delivery){request, *response};
     if (request->caller != NULL &&
         (!request->caller->alive || request->caller->life != request->caller_life)) {
-        drop_reply(reply);
+        drop_response(delivery);
         return;
     }
-    network_send(machine, request->from, NETWORK_EXCHANGE, request->caller, take_reply, drop_reply,
-                 reply);
+    network_send(machine, request->from, NETWORK_MESSAGE, request->caller, deliver_response,
+                 drop_response, delivery);
 }
 
 unsigned http_server_of(const char *url, const char **path)

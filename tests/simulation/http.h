@@ -10,7 +10,7 @@
 #include "tests/simulation/world.h"
 
 /* What a server says. */
-struct answer {
+struct response {
     unsigned status; /* 0: none came */
     char *text;      /* JSON, for agents; may be NULL */
     /* For operators: */
@@ -29,21 +29,22 @@ struct request {
     unsigned from; /* the caller's machine in the network */
     struct process *caller;
     unsigned caller_life;
-    void (*answered)(void *data, const struct answer *answer); /* in the caller's name */
-    void (*lost)(void *data);                                  /* it never will be */
+    void (*responded)(void *data, const struct response *response); /* in the caller's name */
+    void (*lost)(void *data);                                       /* it never will be */
     void (*doubled)(void *data); /* it was duplicated: expect one more call of the two above */
     void *data;
 };
 struct request *request_copy(const struct request *request);
-/* No answer comes, and the caller is not told. */
+/* No response comes, and the caller is not told. */
 void request_free(struct request *request);
 
 /* Sends `request` to the server and takes ownership of it. A dead but reachable server soon
- * yields status 0; a request that the network loses gets no answer. */
+ * yields status 0; a request that the network loses gets no response. */
 void http_send(struct request *request, unsigned server);
-/* Called as the server: sends the answer and frees the request. Takes ownership of
+/* Called as the server: sends the response and frees the request. Takes ownership of
  * `answer.text`. */
-void http_respond(struct request *request, unsigned server_machine, const struct answer *answer);
+void http_respond(struct request *request, unsigned server_machine,
+                  const struct response *response);
 
 /* The number of the server in "http://s2:80/v1/…", and the path after it. 0: it is none. */
 unsigned http_server_of(const char *url, const char **path);

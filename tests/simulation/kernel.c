@@ -8,7 +8,7 @@
 
 #define FIRST_DESCRIPTOR 1000
 #define NODES_MAX 8
-#define GUARDIAN_QUESTIONS 5 /* a second each, as in warden/guardian.c */
+#define GUARDIAN_PROBES 5 /* a second each, as in warden/guardian.c */
 
 /* ---- struct warden_kernel */
 
@@ -55,33 +55,33 @@ static void call_wake_at(void *data, uint64_t time_ms)
 }
 
 /* The guardian kills a warden that has let a lease expire and does not answer. */
-struct doubt {
+struct probing {
     struct kernel *kernel;
-    unsigned life, questions;
+    unsigned life, probes;
 };
 
-static void question(void *data)
+static void probe(void *data)
 {
-    struct doubt *doubt = data;
-    struct kernel *kernel = doubt->kernel;
-    bool same = kernel->warden->alive && kernel->warden->life == doubt->life;
+    struct probing *probing = data;
+    struct kernel *kernel = probing->kernel;
+    bool same = kernel->warden->alive && kernel->warden->life == probing->life;
     if (!same || !kernel->warden->stopped || kernel->machine->off) {
-        g_free(doubt);
-    } else if (kernel->machine->suspended || doubt->questions++ < GUARDIAN_QUESTIONS) {
-        world_in(SECOND, NULL, question, g_free, doubt);
+        g_free(probing);
+    } else if (kernel->machine->suspended || probing->probes++ < GUARDIAN_PROBES) {
+        world_in(SECOND, NULL, probe, g_free, probing);
     } else {
         trace("n%u: the guardian kills its warden", kernel->number);
         coverage_count(COVERED_GUARDIAN_REPLACED);
-        g_free(doubt);
+        g_free(probing);
         node_kill_warden(kernel->number);
     }
 }
 
-static void begin_doubt(struct kernel *kernel)
+static void begin_probing(struct kernel *kernel)
 {
-    struct doubt *doubt = g_new0(struct doubt, 1);
-    *doubt = (struct doubt){.kernel = kernel, .life = kernel->warden->life};
-    world_in(SECOND, NULL, question, g_free, doubt);
+    struct probing *probing = g_new0(struct probing, 1);
+    *probing = (struct probing){.kernel = kernel, .life = kernel->warden->life};
+    world_in(SECOND, NULL, probe, g_free, probing);
 }
 
 static void call_guard_at(void *data, uint64_t time_ms);
@@ -109,7 +109,7 @@ static void guard(void *data)
             kernel_kill_cgroup(kernel, cgroup);
         }
     }
-    begin_doubt(kernel);
+    begin_probing(kernel);
 }
 
 static void call_guard_at(void *data, uint64_t time_ms)
@@ -126,7 +126,8 @@ static void call_log(void *data, const char *line)
     trace("warden: %s", line);
     if (strstr(line, "asked to end, for the lease does")) coverage_count(COVERED_FENCED_GRACEFULLY);
     if (strstr(line, "killed, for the lease ends")) coverage_count(COVERED_FENCED_BY_KILL);
-    if (strstr(line, "killed, it did not end in time")) coverage_count(COVERED_STUBBORN_KILLED);
+    if (strstr(line, "killed, it did not end in time"))
+        coverage_count(COVERED_KILLED_AFTER_SIGTERM);
     if (strstr(line, "not started, step")) coverage_count(COVERED_NO_PROGRAM);
     if (strstr(line, "start refused")) coverage_count(COVERED_START_REFUSED);
 }
@@ -212,10 +213,10 @@ static ssize_t call_read(void *data, int number, void *bytes, size_t size)
         errno = EAGAIN;
         return -1;
     }
-    if (descriptor->news.step == 0) return 0;
-    memcpy(bytes, &descriptor->news, MIN(size, sizeof descriptor->news));
-    descriptor->news.step = 0;
-    return (ssize_t)MIN(size, sizeof descriptor->news);
+    if (descriptor->start_error.step == 0) return 0;
+    memcpy(bytes, &descriptor->start_error, MIN(size, sizeof descriptor->start_error));
+    descriptor->start_error.step = 0;
+    return (ssize_t)MIN(size, sizeof descriptor->start_error);
 }
 
 static void call_close(void *data, int number)
@@ -281,7 +282,7 @@ const struct warden_core *kernel_load_warden(struct kernel *kernel)
                                   .clone = kernel_clone,
                                   .signal = kernel_signal,
                                   .pipe = call_pipe,
-                                  .take = call_read,
+                                  .read_pipe = call_read,
                                   .forget = call_close,
                                   .listen = call_listen,
                                   .send = kernel_send,
@@ -323,7 +324,7 @@ void kernel_warden_died(struct kernel *kernel)
         const struct cgroup *cgroup = kernel->cgroups->pdata[i];
         for (guint j = 0; j < cgroup->tasks->len; j++) {
             struct task *task = cgroup->tasks->pdata[j];
-            if (task->main) kernel_doom(kernel, task);
+            if (task->main) kernel_kill_soon(kernel, task);
         }
     }
     g_hash_table_remove_all(kernel->descriptors);

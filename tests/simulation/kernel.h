@@ -14,7 +14,7 @@ struct task {
     int pid;
     bool main;     /* else it was forked by the main process */
     bool executed; /* it runs its program */
-    bool ended, doomed;
+    bool ended, dying;
     bool fence; /* it may not outlive the lease */
     unsigned node;
     struct cgroup *cgroup;
@@ -36,10 +36,10 @@ void kernel_power_off(struct kernel *kernel);
 bool kernel_clear(struct kernel *kernel);
 
 /* The messages between agent and warden: FIFO. */
-void kernel_tell_warden(struct kernel *kernel, const void *message, size_t size);
+void kernel_send_to_warden(struct kernel *kernel, const void *message, size_t size);
 unsigned kernel_unread_by_warden(const struct kernel *kernel);
 void kernel_on_agent_message(struct kernel *kernel,
-                             void (*hear)(void *data, const void *message, size_t size),
+                             void (*on_message)(void *data, const void *message, size_t size),
                              void *data);
 /* One end was closed: messages in flight to it are lost. */
 void kernel_forget_messages(struct kernel *kernel);
@@ -47,6 +47,6 @@ void kernel_forget_messages(struct kernel *kernel);
 /* The main process of that child ends with code 1, and leaves nothing. */
 void kernel_crash(struct kernel *kernel, const char *name);
 /* From now on no process ends by itself. */
-void kernel_calm(bool calm);
+void kernel_stop_crashes(bool crashes_stopped);
 
 #endif

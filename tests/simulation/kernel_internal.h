@@ -23,7 +23,7 @@ struct descriptor {
     struct {
         uint32_t step;
         int32_t error;
-    } news; /* of a start that failed; step 0: none */
+    } start_error; /* of a start that failed; step 0: none */
 };
 
 struct kernel {
@@ -39,8 +39,8 @@ struct kernel {
     unsigned wakes;
     GQueue to_warden;  /* GBytes */
     unsigned messages; /* the generation of both queues */
-    void (*hear)(void *data, const void *message, size_t size);
-    void *hear_data;
+    void (*on_message)(void *data, const void *message, size_t size);
+    void *on_message_data;
     uint64_t lease_end_ms; /* that the warden was told last */
     moment lease_due;      /* lease_end_ms in the time of the world, when that was set */
     uint64_t guard_ms;     /* when the guardian kills what is fenced */
@@ -59,7 +59,7 @@ struct cgroup *kernel_find_cgroup(const struct kernel *kernel,
  * whether its program could be executed. */
 int kernel_clone(void *kernel, int cgroup, int outcome);
 int kernel_signal(void *kernel, int pid, int number);
-void kernel_doom(struct kernel *kernel, struct task *task); /* it is dead in a moment */
+void kernel_kill_soon(struct kernel *kernel, struct task *task); /* it is dead in a moment */
 void kernel_kill_cgroup(struct kernel *kernel, struct cgroup *cgroup);
 void kernel_cgroup_free(void *cgroup);
 struct descriptor *kernel_descriptor(const struct kernel *kernel, int number);

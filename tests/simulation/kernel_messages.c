@@ -3,37 +3,37 @@
 
 /* ---- messages */
 
-struct told {
+struct delivery {
     struct kernel *kernel;
     unsigned generation;
     GBytes *message;
 };
 
-static void told_free(void *data)
+static void delivery_free(void *data)
 {
-    struct told *told = data;
-    g_bytes_unref(told->message);
-    g_free(told);
+    struct delivery *delivery = data;
+    g_bytes_unref(delivery->message);
+    g_free(delivery);
 }
 
-static void tell_agent(void *data)
+static void deliver_to_agent(void *data)
 {
-    struct told *told = data;
-    struct kernel *kernel = told->kernel;
-    if (told->generation == kernel->messages && kernel->hear != NULL) {
+    struct delivery *delivery = data;
+    struct kernel *kernel = delivery->kernel;
+    if (delivery->generation == kernel->messages && kernel->on_message != NULL) {
         size_t size;
-        const void *message = g_bytes_get_data(told->message, &size);
-        kernel->hear(kernel->hear_data, message, size);
+        const void *message = g_bytes_get_data(delivery->message, &size);
+        kernel->on_message(kernel->on_message_data, message, size);
     }
-    told_free(told);
+    delivery_free(delivery);
 }
 
 void kernel_send(void *data, const void *message, size_t size)
 {
     struct kernel *kernel = data;
-    struct told *told = g_new(struct told, 1);
-    *told = (struct told){kernel, kernel->messages, g_bytes_new(message, size)};
-    world_in(60, kernel->agent, tell_agent, told_free, told);
+    struct delivery *delivery = g_new(struct delivery, 1);
+    *delivery = (struct delivery){kernel, kernel->messages, g_bytes_new(message, size)};
+    world_in(60, kernel->agent, deliver_to_agent, delivery_free, delivery);
 }
 
 /* When the lease expires, no fenced child may be alive. */
@@ -83,19 +83,20 @@ ssize_t kernel_receive(void *data, void *buffer, size_t size)
     return (ssize_t)length;
 }
 
-static void warden_hears(void *data)
+static void deliver_to_warden(void *data)
 {
-    struct told *told = data;
-    if (told->generation == told->kernel->messages) told->kernel->core->agent_spoke();
-    g_free(told);
+    struct delivery *delivery = data;
+    if (delivery->generation == delivery->kernel->messages)
+        delivery->kernel->core->agent_readable();
+    g_free(delivery);
 }
 
-void kernel_tell_warden(struct kernel *kernel, const void *message, size_t size)
+void kernel_send_to_warden(struct kernel *kernel, const void *message, size_t size)
 {
-    struct told *told = g_new0(struct told, 1);
+    struct delivery *delivery = g_new0(struct delivery, 1);
     g_queue_push_tail(&kernel->to_warden, g_bytes_new(message, size));
-    *told = (struct told){kernel, kernel->messages, NULL};
-    world_in(60, kernel->warden, warden_hears, g_free, told);
+    *delivery = (struct delivery){kernel, kernel->messages, NULL};
+    world_in(60, kernel->warden, deliver_to_warden, g_free, delivery);
 }
 
 unsigned kernel_unread_by_warden(const struct kernel *kernel)
@@ -104,10 +105,11 @@ unsigned kernel_unread_by_warden(const struct kernel *kernel)
 }
 
 void kernel_on_agent_message(struct kernel *kernel,
-                             void (*hear)(void *data, const void *message, size_t size), void *data)
+                             void (*on_message)(void *data, const void *message, size_t size),
+                             void *data)
 {
-    kernel->hear = hear;
-    kernel->hear_data = data;
+    kernel->on_message = on_message;
+    kernel->on_message_data = data;
 }
 
 void kernel_forget_messages(struct kernel *kernel)

@@ -1,13 +1,13 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
-#include "tests/simulation/process_habits.h"
+#include "tests/simulation/process_behaviour.h"
 
-static bool calm;
+static bool crashes_stopped;
 
-void kernel_calm(bool is_calm)
+void kernel_stop_crashes(bool stopped)
 {
-    calm = is_calm;
+    crashes_stopped = stopped;
 }
 
 /* ---- processes */
@@ -69,7 +69,7 @@ struct emptied {
     uint32_t slot;
 };
 
-static void tell_empty(void *data)
+static void notify_empty(void *data)
 {
     struct emptied *emptied = data;
     emptied->kernel->core->on_empty(emptied->slot);
@@ -90,7 +90,7 @@ static void task_end(struct kernel *kernel, struct task *task, int code, int sig
     if (cgroup->tasks->len == 0 && cgroup->watch >= 0) {
         struct emptied *emptied = g_new(struct emptied, 1);
         *emptied = (struct emptied){kernel, cgroup->slot};
-        world_in(50, kernel->warden, tell_empty, g_free, emptied);
+        world_in(50, kernel->warden, notify_empty, g_free, emptied);
     }
     g_free(task);
 }
@@ -116,10 +116,10 @@ static void end_task_in(struct kernel *kernel, const struct task *task, moment d
     world_in(delay, NULL, on_task_end, g_free, event);
 }
 
-void kernel_doom(struct kernel *kernel, struct task *task)
+void kernel_kill_soon(struct kernel *kernel, struct task *task)
 {
-    if (task->doomed) return;
-    task->doomed = true;
+    if (task->dying) return;
+    task->dying = true;
     end_task_in(kernel, task, 300 + random_below(RANDOM_DISK, 8 * MILLISECOND), -1, SIGKILL);
 }
 
@@ -136,7 +136,7 @@ static struct task *task_new(struct kernel *kernel, struct cgroup *cgroup, bool 
     task->cgroup = cgroup;
     g_ptr_array_add(cgroup->tasks, task);
     checks_began(task);
-    if (cgroup->killed) kernel_doom(kernel, task);
+    if (cgroup->killed) kernel_kill_soon(kernel, task);
     return task;
 }
 
@@ -147,7 +147,7 @@ static void crash(void *data)
     struct task_event *event = data;
     const struct task *task =
         event->boots == event->kernel->boots ? kernel_find_task(event->kernel, event->pid) : NULL;
-    if (task != NULL && !calm) {
+    if (task != NULL && !crashes_stopped) {
         trace("n%u: %s %" G_GUINT64_FORMAT "/%u ends by itself", event->kernel->number, task->name,
               task->epoch, task->incarnation);
         checks_will_end(task);
@@ -180,7 +180,7 @@ struct executed {
     bool missing; /* there is no such program */
 };
 
-static void tell_outcome(void *data)
+static void notify_outcome(void *data)
 {
     struct emptied *told = data;
     told->kernel->core->on_outcome(told->slot);
@@ -196,19 +196,20 @@ static void execute(void *data)
     struct descriptor *outcome = kernel_descriptor(kernel, executed->outcome);
     if (task != NULL && executed->missing) {
         if (outcome != NULL) {
-            outcome->news.step = WARDEN_STEP_EXEC;
-            outcome->news.error = ENOENT;
+            outcome->start_error.step = WARDEN_STEP_EXEC;
+            outcome->start_error.error = ENOENT;
         }
         end_task_in(kernel, task, MILLISECOND, 127, 0);
-    } else if (task != NULL && !task->doomed) {
-        struct process_habits habits = process_habits(task->name, task->epoch, task->incarnation);
+    } else if (task != NULL && !task->dying) {
+        struct process_behaviour behaviour =
+            process_behaviour(task->name, task->epoch, task->incarnation);
         task->executed = true;
-        for (unsigned i = 0; i < habits.grandchildren; i++)
+        for (unsigned i = 0; i < behaviour.grandchildren; i++)
             task_new(kernel, task->cgroup, false);
-        if (habits.lives != MOMENT_NEVER) {
+        if (behaviour.lives != MOMENT_NEVER) {
             struct task_event *event = g_new(struct task_event, 1);
-            *event = (struct task_event){kernel, kernel->boots, task->pid, habits.code, 0};
-            world_in(habits.lives, NULL, crash, g_free, event);
+            *event = (struct task_event){kernel, kernel->boots, task->pid, behaviour.code, 0};
+            world_in(behaviour.lives, NULL, crash, g_free, event);
         }
     }
     if (task != NULL && outcome != NULL) {
@@ -216,7 +217,7 @@ static void execute(void *data)
         if (outcome->listened) {
             struct emptied *told = g_new(struct emptied, 1);
             *told = (struct emptied){kernel, outcome->slot};
-            world_in(20, kernel->warden, tell_outcome, g_free, told);
+            world_in(20, kernel->warden, notify_outcome, g_free, told);
         }
     }
     g_free(executed);
@@ -226,7 +227,7 @@ void kernel_kill_cgroup(struct kernel *kernel, struct cgroup *cgroup)
 {
     cgroup->killed = true;
     for (guint i = 0; i < cgroup->tasks->len; i++)
-        kernel_doom(kernel, cgroup->tasks->pdata[i]);
+        kernel_kill_soon(kernel, cgroup->tasks->pdata[i]);
 }
 
 int kernel_clone(void *data, int cgroup_descriptor, int outcome)
@@ -251,12 +252,14 @@ int kernel_signal(void *data, int pid, int number)
         return -1;
     }
     if (number == SIGKILL) {
-        kernel_doom(kernel, task);
+        kernel_kill_soon(kernel, task);
     } else if (number == SIGTERM || number == SIGINT) {
-        struct process_habits habits = process_habits(task->name, task->epoch, task->incarnation);
+        struct process_behaviour behaviour =
+            process_behaviour(task->name, task->epoch, task->incarnation);
         if (task->main && !task->executed)
-            kernel_doom(kernel, task); /* the signal's usual action */
-        else if (!habits.stubborn) end_task_in(kernel, task, habits.stops_within, 0, 0);
+            kernel_kill_soon(kernel, task); /* the signal's usual action */
+        else if (!behaviour.ignores_sigterm)
+            end_task_in(kernel, task, behaviour.stops_within, 0, 0);
     }
     return 0;
 }

@@ -23,7 +23,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/kernel_messages.c tests/simulation/kernel_tasks.c \
 	tests/simulation/network.c tests/simulation/network.h \
 	tests/simulation/node.c tests/simulation/node.h \
-	tests/simulation/process_habits.c tests/simulation/process_habits.h \
+	tests/simulation/process_behaviour.c tests/simulation/process_behaviour.h \
 	tests/simulation/recovery.c tests/simulation/recovery.h \
 	tests/simulation/rollouts.c tests/simulation/rollouts.h \
 	tests/simulation/raft_disk.c tests/simulation/raft_disk.h tests/simulation/raft_wire.c tests/simulation/raft_wire.h \

@@ -8,7 +8,7 @@
 static struct {
     unsigned cuts[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX];
     moment last[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX]; /* delivery of a stream's last one */
-    struct network_weather weather;
+    struct network_conditions conditions;
 } network;
 
 void network_open(void)
@@ -21,7 +21,7 @@ void network_cut(unsigned from, unsigned to)
     network.cuts[from][to]++;
 }
 
-void network_mend(unsigned from, unsigned to)
+void network_heal(unsigned from, unsigned to)
 {
     g_assert(network.cuts[from][to] > 0);
     network.cuts[from][to]--;
@@ -32,30 +32,30 @@ bool network_is_cut(unsigned from, unsigned to)
     return network.cuts[from][to] > 0;
 }
 
-void network_set_weather(const struct network_weather *weather)
+void network_set_conditions(const struct network_conditions *conditions)
 {
-    network.weather = *weather;
+    network.conditions = *conditions;
 }
 
 bool network_duplicates(void)
 {
-    return network.weather.duplicated > 0 &&
-           random_happens(RANDOM_NETWORK, network.weather.duplicated);
+    return network.conditions.duplicated > 0 &&
+           random_happens(RANDOM_NETWORK, network.conditions.duplicated);
 }
 
 bool network_send(unsigned from, unsigned to, enum network_way way, struct process *receiver,
                   void (*deliver)(void *data), void (*discard)(void *data), void *data)
 {
-    const struct network_weather *weather = &network.weather;
-    bool lost = way == NETWORK_EXCHANGE && weather->lost > 0 &&
-                random_happens(RANDOM_NETWORK, weather->lost);
+    const struct network_conditions *conditions = &network.conditions;
+    bool lost = way == NETWORK_MESSAGE && conditions->lost > 0 &&
+                random_happens(RANDOM_NETWORK, conditions->lost);
     if (network.cuts[from][to] > 0 || lost) {
         if (lost) coverage_count(COVERED_MESSAGE_LOST);
         if (discard != NULL) discard(data);
         return false;
     }
     moment at = world_now() + LATENCY_US + random_below(RANDOM_NETWORK, JITTER_US);
-    if (weather->delay_max > 0) at += random_below(RANDOM_NETWORK, weather->delay_max);
+    if (conditions->delay_max > 0) at += random_below(RANDOM_NETWORK, conditions->delay_max);
     if (way == NETWORK_STREAM) {
         at = MAX(at, network.last[from][to] + 1);
         network.last[from][to] = at;

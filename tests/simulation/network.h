@@ -10,20 +10,20 @@
 void network_open(void);
 /* A cut link silently drops messages. Cuts are counted: each must be undone. */
 void network_cut(unsigned from, unsigned to);
-void network_mend(unsigned from, unsigned to);
+void network_heal(unsigned from, unsigned to);
 bool network_is_cut(unsigned from, unsigned to);
 /* What a bad link does to each message; all 0 is a good one. */
-struct network_weather {
+struct network_conditions {
     moment delay_max;    /* the most that is added to each message */
     unsigned lost;       /* per mille */
     unsigned duplicated; /* per mille; only where the message allows it */
 };
-void network_set_weather(const struct network_weather *weather);
+void network_set_conditions(const struct network_conditions *conditions);
 
 /* How a message travels. */
 enum network_way {
-    NETWORK_STREAM,   /* in order: lost only when the link is cut (libraft's connections) */
-    NETWORK_EXCHANGE, /* alone: may be lost, overtake others (an HTTP request or answer) */
+    NETWORK_STREAM,  /* in order: lost only when the link is cut (libraft's connections) */
+    NETWORK_MESSAGE, /* alone: may be lost, overtake others (an HTTP request or response) */
 };
 /* Calls `deliver(data)` as `receiver` when the message arrives, or `discard(data)` if it is
  * lost. Returns false if it was lost at once. */

@@ -54,9 +54,9 @@ static void free_dead_agent(void *data)
     g_free(agent);
 }
 
-static void agent_went(void *data)
+static void agent_disconnected(void *data)
 {
-    ((struct agent_node *)data)->core->agent_went();
+    ((struct agent_node *)data)->core->agent_disconnected();
 }
 
 static void end_agent(struct agent_node *node)
@@ -80,10 +80,10 @@ static void warden_maybe_left(struct agent_node *node)
 static void on_agent_end(void *data)
 {
     struct agent_node *node = data;
-    agent_went(node);
+    agent_disconnected(node);
     kernel_forget_messages(node->kernel);
-    if (node->core->shutdown_was_asked() || node->leaving) {
-        if (!node->core->shutdown_was_asked()) node->core->stop_all();
+    if (node->core->shutdown_was_requested() || node->leaving) {
+        if (!node->core->shutdown_was_requested()) node->core->stop_all();
         warden_maybe_left(node);
         return;
     }
@@ -129,7 +129,7 @@ static void start_agent(void *data)
     node->agent_since = world_now();
     trace("an agent starts");
     world_as(&node->agent, open_agent, node);
-    node->core->agent_came(node->agent_starts++);
+    node->core->agent_connected(node->agent_starts++);
 }
 
 /* ---- the warden */

@@ -4,7 +4,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/server.h"
 
-#define TAKES (2 * SECOND)
+#define RECOVERY_DURATION (2 * SECOND)
 
 struct recovery {
     struct raft_disk disk;
@@ -26,8 +26,8 @@ struct recovery *recovery_copy(unsigned number, moment lasts)
         return recovery;
     raft_disk_copy(&recovery->disk, &server->disk);
     recovery->copied_at = world_now();
-    recovery->era =
-        era_command_new(state, state_at_ms(state) + (lasts + TAKES) / MILLISECOND, NULL);
+    recovery->era = era_command_new(
+        state, state_at_ms(state) + (lasts + RECOVERY_DURATION) / MILLISECOND, NULL);
     return recovery;
 }
 
@@ -86,5 +86,5 @@ void recovery_begin(struct recovery *recovery, void (*done)(void))
     }
     for (unsigned i = 1; i <= servers_count(); i++)
         server_kill(i);
-    world_in(TAKES, NULL, recover, recovery_free, recovery);
+    world_in(RECOVERY_DURATION, NULL, recover, recovery_free, recovery);
 }

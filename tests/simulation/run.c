@@ -3,12 +3,12 @@
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
-#include "tests/simulation/process_habits.h"
+#include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
 #include <string.h>
 
-#define LOOK SECOND /* the interval of checking whether all has settled */
+#define POLL_INTERVAL SECOND /* the interval of checking whether all has settled */
 
 /* What a seed decides before anything happens. */
 struct setting {
@@ -53,8 +53,8 @@ static struct setting draw_setting(uint64_t seed)
 static void open_world(const struct setting *setting, const char *scratch)
 {
     network_open();
-    kernel_calm(false);
-    process_habits_crashes(setting->crashes_one_in);
+    kernel_stop_crashes(false);
+    process_behaviour_crashes(setting->crashes_one_in);
     checks_open(&setting->checks);
     fake_channels_open();
     servers_open(&setting->servers);
@@ -99,9 +99,9 @@ static bool undrain_node(const struct node_record *node, void *data)
 }
 
 /* Ends all faults. */
-static void calm_down(void)
+static void stop_faults(void)
 {
-    kernel_calm(true);
+    kernel_stop_crashes(true);
     for (unsigned i = 1; i <= nodes_count(); i++)
         if (!node_get(i)->machine.off) node_boot(i);
 }
@@ -125,7 +125,7 @@ static void settle(const struct setting *setting)
     bool waits, undrained = false;
     for (;;) {
         undrained = undrained || undrain_all();
-        run_until(world_now() + LOOK);
+        run_until(world_now() + POLL_INTERVAL);
         if (world_failure() != NULL) return;
         g_free(why);
         why = checks_unsettled(&waits);
@@ -159,15 +159,15 @@ void run_begin(uint64_t seed, const char *scratch, bool shown)
     scenario_scratch = scratch;
 }
 
-void run_open(const struct run_setting *asked)
+void run_open(const struct run_setting *wanted)
 {
-    struct setting setting = {.nodes = asked->nodes};
-    setting.servers = (struct servers_options){.count = asked->servers,
-                                               .lease_ms = asked->lease_ms,
+    struct setting setting = {.nodes = wanted->nodes};
+    setting.servers = (struct servers_options){.count = wanted->servers,
+                                               .lease_ms = wanted->lease_ms,
                                                .election_timeout_ms = 1000,
                                                .heartbeat_ms = 100,
                                                .snapshot_threshold = 400};
-    setting.checks.lease_ms = asked->lease_ms;
+    setting.checks.lease_ms = wanted->lease_ms;
     open_world(&setting, scenario_scratch);
     for (unsigned i = 1; i <= setting.servers.count; i++)
         machine_set_rate(&server_get(i)->machine, 0);
@@ -197,10 +197,10 @@ struct run_result run_seed(const struct run_options *options)
     workload_begin();
     run_until(setting.faults.until);
     while (world_failure() == NULL && faults_active() > 0)
-        run_until(world_now() + LOOK);
+        run_until(world_now() + POLL_INTERVAL);
     if (world_failure() == NULL) {
         trace("calm");
-        calm_down();
+        stop_faults();
         settle(&setting);
     }
     result.simulated = world_now();

@@ -44,7 +44,7 @@ static unsigned node_where(const char *name)
 {
     uint64_t epoch;
     unsigned node = 0;
-    if (!checks_lives(name, &epoch, &node)) miss("%s does not live anywhere", name);
+    if (!checks_is_running(name, &epoch, &node)) miss("%s does not live anywhere", name);
     return node;
 }
 
@@ -78,7 +78,7 @@ static char *check_runs(const char *name, char **words)
     const struct child_record *child = child_of(name);
     uint64_t epoch = 0;
     unsigned node = 0;
-    bool lives = checks_lives(name, &epoch, &node);
+    bool lives = checks_is_running(name, &epoch, &node);
     g_autofree char *place = g_strdup_printf("n%u", node);
     if (child == NULL || child->state != BROOD__CHILD_STATE__RUNNING || !lives) {
         return g_strdup_printf("%s does not run (%s)", name,
@@ -123,7 +123,8 @@ static char *check_one(char **words)
     if (count == 3 && strcmp(words[0], "leader") == 0) return check_leader(words[2]);
     if (count >= 2 && strcmp(words[1], "runs") == 0) return check_runs(words[0], words + 2);
     if (count == 2 && strcmp(words[1], "stands") == 0)
-        return checks_lives(words[0], &epoch, &node) ? g_strdup_printf("%s lives", words[0]) : NULL;
+        return checks_is_running(words[0], &epoch, &node) ? g_strdup_printf("%s lives", words[0])
+                                                          : NULL;
     if (count == 3 && strcmp(words[1], "restarts") == 0) {
         const struct child_record *child = child_of(words[0]);
         unsigned restarts = child != NULL ? child_restarts(child) : 0;
@@ -242,7 +243,7 @@ static void do_line(void *data)
     line_free(line);
 }
 
-static char *squeeze(const char *text)
+static char *collapse_spaces(const char *text)
 {
     g_auto(GStrv) words = g_strsplit_set(text, " \t", -1);
     GString *out = g_string_new(NULL);
@@ -265,7 +266,7 @@ static void plan_line(const char *where, const char *text)
     g_auto(GStrv) clauses = g_strsplit(head[2], ";", -1);
     for (char **clause = clauses; *clause != NULL; clause++) {
         struct line *line = g_new0(struct line, 1);
-        g_autofree char *plain = squeeze(*clause);
+        g_autofree char *plain = collapse_spaces(*clause);
         const char *rest = plain;
         line->where = g_strdup_printf("%s at %s", where, head[1]);
         if (g_str_has_prefix(plain, "within ")) {
@@ -286,7 +287,7 @@ static void read_setting(struct run_setting *setting, const char *text)
 {
     g_auto(GStrv) clauses = g_strsplit(text, ";", -1);
     for (char **clause = clauses; *clause != NULL; clause++) {
-        g_autofree char *plain = squeeze(*clause);
+        g_autofree char *plain = collapse_spaces(*clause);
         g_auto(GStrv) words = g_strsplit(plain, " ", 2);
         if (strcmp(words[0], "servers") == 0)
             setting->servers = (unsigned)g_ascii_strtoull(words[1], NULL, 10);
@@ -314,7 +315,7 @@ static void plan_file(const char *name, char **lines)
             opened = true;
             continue;
         }
-        g_autofree char *plain = squeeze(text);
+        g_autofree char *plain = collapse_spaces(text);
         plan_line(where, plain);
     }
 }

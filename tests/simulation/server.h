@@ -50,7 +50,7 @@ const struct state *server_state(const struct server *server);
 struct server *server_current(void);
 
 /* In server_requests.c. Called as the server. */
-void server_take(unsigned number, struct request *request);
+void server_receive(unsigned number, struct request *request);
 void server_requests_open(struct server *server);
 void server_requests_close(struct server *server);
 

@@ -64,19 +64,19 @@ static void read_everywhere(void)
 
 /* ---- answers */
 
-static void answer(struct server *server, struct request *request, unsigned status, char *text)
+static void response(struct server *server, struct request *request, unsigned status, char *text)
 {
-    struct answer given = {.status = status, .text = text};
+    struct response given = {.status = status, .text = text};
     http_respond(request, server->network, &given);
 }
 
-static void answer_fault(struct server *server, struct request *request, const struct fault *fault,
-                         uint64_t revision)
+static void respond_fault(struct server *server, struct request *request, const struct fault *fault,
+                          uint64_t revision)
 {
-    struct answer given = {.status = fault_http_status(fault->code),
-                           .fault = fault->code,
-                           .revision = revision,
-                           .text = g_strdup_printf("{\"detail\":\"%s\"}", fault->detail)};
+    struct response given = {.status = fault_http_status(fault->code),
+                             .fault = fault->code,
+                             .revision = revision,
+                             .text = g_strdup_printf("{\"detail\":\"%s\"}", fault->detail)};
     http_respond(request, server->network, &given);
 }
 
@@ -85,25 +85,25 @@ static void refuse(struct server *server, struct request *request, enum fault_co
 {
     struct fault fault = {.code = FAULT_NONE};
     fault_set(&fault, code, "", "%s", why);
-    answer_fault(server, request, &fault, 0);
+    respond_fault(server, request, &fault, 0);
 }
 
 static char *registered_text(const struct server *server, const struct apply_result *result)
 {
-    Brood__AgentRegistered answer_message = BROOD__AGENT_REGISTERED__INIT;
+    Brood__AgentRegistered respond_message = BROOD__AGENT_REGISTERED__INIT;
     const struct state *state = shared_state_peek(server->plane->state);
     struct cluster_settings settings = state_settings(state);
     g_auto(GStrv) addresses = state_server_addresses(state);
     size_t size;
-    if (result->registered != NULL) answer_message = *result->registered;
-    answer_message.has_index = answer_message.has_lease_ms = true;
-    answer_message.has_kill_budget_ms = true;
-    answer_message.index = result->revision;
-    answer_message.lease_ms = settings.lease_ms;
-    answer_message.kill_budget_ms = settings.kill_budget_ms;
-    answer_message.servers = addresses;
-    answer_message.n_servers = g_strv_length(addresses);
-    return json_encode_text(&answer_message.base, &size);
+    if (result->registered != NULL) respond_message = *result->registered;
+    respond_message.has_index = respond_message.has_lease_ms = true;
+    respond_message.has_kill_budget_ms = true;
+    respond_message.index = result->revision;
+    respond_message.lease_ms = settings.lease_ms;
+    respond_message.kill_budget_ms = settings.kill_budget_ms;
+    respond_message.servers = addresses;
+    respond_message.n_servers = g_strv_length(addresses);
+    return json_encode_text(&respond_message.base, &size);
 }
 
 static char *granted_text(const struct server *server, const struct operation *operation)
@@ -134,13 +134,13 @@ static void on_done(struct operation *operation)
         request_free(pending->request);
     } else if (result->fault.code != FAULT_NONE) {
         if (pending->renewal) coverage_count(COVERED_RENEWAL_REFUSED);
-        answer_fault(server, pending->request, &result->fault, result->revision);
+        respond_fault(server, pending->request, &result->fault, result->revision);
     } else if (pending->renewal) {
-        answer(server, pending->request, 200, granted_text(server, operation));
+        response(server, pending->request, 200, granted_text(server, operation));
     } else if (pending->registration) {
-        answer(server, pending->request, 200, registered_text(server, result));
+        response(server, pending->request, 200, registered_text(server, result));
     } else {
-        struct answer given = {
+        struct response given = {
             .status = 200,
             .revision = result->revision,
             .created = result->created,
@@ -172,7 +172,7 @@ static bool heard_since_boot(const struct server *server, const char *name, int6
     return node != NULL && leader_loop_may_have_heard(server->plane->leader, node, uptime_ms);
 }
 
-static void take_registration(struct server *server, struct request *request, char *name)
+static void handle_registration(struct server *server, struct request *request, char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
     Brood__Command command = BROOD__COMMAND__INIT;
@@ -192,7 +192,7 @@ static void take_registration(struct server *server, struct request *request, ch
     brood__agent_registration__free_unpacked(registration.registration, NULL);
 }
 
-static void take_renewal(struct server *server, struct request *request, const char *name)
+static void handle_renewal(struct server *server, struct request *request, const char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
     Brood__LeaseRequest *body = (Brood__LeaseRequest *)json_decode_text(
@@ -204,7 +204,7 @@ static void take_renewal(struct server *server, struct request *request, const c
     brood__lease_request__free_unpacked(body, NULL);
 }
 
-static void take_report(struct server *server, struct request *request, char *name)
+static void handle_report(struct server *server, struct request *request, char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
     Brood__Command command = BROOD__COMMAND__INIT;
@@ -221,15 +221,15 @@ static void take_report(struct server *server, struct request *request, char *na
 
 /* ---- blocking queries for assignments */
 
-static void answer_assignments(struct server *server, struct request *request, const char *node,
-                               uint64_t index)
+static void respond_assignments(struct server *server, struct request *request, const char *node,
+                                uint64_t index)
 {
     struct agent_assignments taken;
     agent_assignments_collect(&taken, shared_state_peek(server->plane->state), node, index);
     if (taken.known) {
         size_t size;
         Brood__Assignments *message = agent_assignments_response(&taken);
-        answer(server, request, 200, json_encode_for_agent(&message->base, &size));
+        response(server, request, 200, json_encode_for_agent(&message->base, &size));
         brood__assignments__free_unpacked(message, NULL);
     } else {
         refuse(server, request, FAULT_NOT_FOUND, "this server knows no such node");
@@ -255,7 +255,7 @@ static void parked_free(void *data)
     g_free(parked);
 }
 
-static void look_at_parked(struct server *server)
+static void check_parked(struct server *server)
 {
     uint64_t now_ms = uv_now(server->loop);
     for (guint i = 0; i < server->parked->len;) {
@@ -269,19 +269,19 @@ static void look_at_parked(struct server *server)
         bool behind = state_revision(shared_state_peek(server->plane->state)) < parked->min_index;
         if (behind)
             refuse(server, request, FAULT_TIMEOUT, "this server has not reached the revision yet");
-        else answer_assignments(server, request, parked->node, parked->index);
+        else respond_assignments(server, request, parked->node, parked->index);
         g_ptr_array_remove_index(server->parked, i);
     }
 }
 
 static void on_changed(void *data)
 {
-    look_at_parked(data);
+    check_parked(data);
 }
 
 static void on_late(void *data)
 {
-    look_at_parked(data);
+    check_parked(data);
 }
 
 static uint64_t number_in(const char *path, const char *word)
@@ -290,7 +290,7 @@ static uint64_t number_in(const char *path, const char *word)
     return at != NULL ? g_ascii_strtoull(at + strlen(word), NULL, 10) : 0;
 }
 
-static void take_question(struct server *server, struct request *request, const char *name)
+static void handle_assignments(struct server *server, struct request *request, const char *name)
 {
     struct parked *parked = g_new0(struct parked, 1);
     uint64_t wait_ms = number_in(request->path, "wait_ms=");
@@ -302,7 +302,7 @@ static void take_question(struct server *server, struct request *request, const 
     parked->deadline_ms = uv_now(server->loop) + wait_ms;
     g_ptr_array_add(server->parked, parked);
     loop_turn_in(server->loop, (wait_ms + 1) * MILLISECOND * 102 / 100, on_late, NULL, server);
-    look_at_parked(server);
+    check_parked(server);
 }
 
 void server_requests_open(struct server *server)
@@ -332,10 +332,10 @@ static void passed_lost(void *data)
     g_free(passed);
 }
 
-static void passed_answered(void *data, const struct answer *given)
+static void on_forwarded_response(void *data, const struct response *given)
 {
     struct passed *passed = data;
-    struct answer copy = *given;
+    struct response copy = *given;
     copy.text = g_strdup(given->text);
     if (given->status == 0) {
         copy.status = 503;
@@ -363,7 +363,7 @@ static void pass_on(struct server *server, struct request *request)
     copy->from = server->network;
     copy->caller = &server->process;
     copy->caller_life = server->process.life;
-    copy->answered = passed_answered;
+    copy->responded = on_forwarded_response;
     copy->lost = passed_lost;
     copy->doubled = NULL;
     copy->data = passed;
@@ -372,22 +372,22 @@ static void pass_on(struct server *server, struct request *request)
 
 /* ---- all of them */
 
-static void take_command(struct server *server, struct request *request)
+static void handle_command(struct server *server, struct request *request)
 {
     Brood__Command *command = brood__command__unpack(NULL, request->command_size, request->command);
     proposals_submit(server->plane->proposals, &pending_new(server, request)->operation, command);
     brood__command__free_unpacked(command, NULL);
 }
 
-struct taking {
+struct received {
     struct server *server;
     struct request *request;
 };
 
 static void handle(void *data)
 {
-    struct server *server = ((struct taking *)data)->server;
-    struct request *request = ((struct taking *)data)->request;
+    struct server *server = ((struct received *)data)->server;
+    struct request *request = ((struct received *)data)->request;
     struct server_status status;
     char name[64] = "";
     const char *rest = "";
@@ -397,27 +397,27 @@ static void handle(void *data)
         rest = request->path + strlen(AGENTS) + strlen(name);
     }
     if (g_str_has_prefix(rest, "/assignments")) {
-        take_question(server, request, name);
+        handle_assignments(server, request, name);
         return;
     }
     server_status_get(server->plane->status, &status);
     if (!status.leads) {
         pass_on(server, request);
     } else if (request->command != NULL) {
-        take_command(server, request);
+        handle_command(server, request);
     } else if (strcmp(rest, "/lease") == 0) {
-        take_renewal(server, request, name);
+        handle_renewal(server, request, name);
     } else if (strcmp(rest, "/reports") == 0) {
-        take_report(server, request, name);
+        handle_report(server, request, name);
     } else {
         g_assert(rest[0] == '\0');
-        take_registration(server, request, name);
+        handle_registration(server, request, name);
     }
 }
 
-void server_take(unsigned number, struct request *request)
+void server_receive(unsigned number, struct request *request)
 {
     struct server *server = server_get(number);
-    struct taking taking = {server, request};
-    loop_turn(server->loop, handle, &taking);
+    struct received received = {server, request};
+    loop_turn(server->loop, handle, &received);
 }

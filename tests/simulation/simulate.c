@@ -5,6 +5,7 @@
  *                                         many worlds, in J processes; --first: up to a failure
  *     simulate [--trace] SCENARIO.txt...  what a person would ask: see scenario.h
  *     simulate --shrink N                 the fewest faults with which seed N still fails */
+#include "base/files/folder.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/run.h"
 #include "tests/simulation/scenario.h"
@@ -218,18 +219,6 @@ static void open_socket(void)
     if (pair[0] != 3) dup2(pair[0], 3);
 }
 
-static void remove_tree(const char *path)
-{
-    g_autoptr(GDir) directory = g_dir_open(path, 0, NULL);
-    const char *name;
-    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
-        g_autofree char *inner = g_build_filename(path, name, NULL);
-        if (g_file_test(inner, G_FILE_TEST_IS_DIR)) remove_tree(inner);
-        else g_unlink(inner);
-    }
-    g_rmdir(path);
-}
-
 static int usage(void)
 {
     fprintf(stderr, "usage: simulate --seed N [--trace] | --seeds N [--from M] [--jobs J] "
@@ -286,7 +275,7 @@ int main(int argc, char **argv)
     g_log_set_default_handler(on_log, NULL);
     scratch = g_dir_make_tmp("brood-simulation-XXXXXX", NULL);
     int status = run_arguments(argc, argv);
-    remove_tree(scratch);
+    folder_remove(scratch, NULL);
     g_free(scratch);
     return status;
 }

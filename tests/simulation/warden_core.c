@@ -42,7 +42,7 @@ int kernel_kill(int pid, int number)
 
 ssize_t kernel_read(int descriptor, void *bytes, size_t size)
 {
-    return kernel.take(kernel.machine, descriptor, bytes, size);
+    return kernel.read_pipe(kernel.machine, descriptor, bytes, size);
 }
 
 int kernel_open(const char *path, int flags, ...)
@@ -306,7 +306,7 @@ static void carry_out(void *message, size_t size)
     start_refuse_all();
 }
 
-static void core_agent_spoke(void)
+static void core_agent_readable(void)
 {
     void *message;
     size_t size;
@@ -314,14 +314,14 @@ static void core_agent_spoke(void)
         carry_out(message, size);
 }
 
-static void core_agent_came(unsigned starts)
+static void core_agent_connected(unsigned starts)
 {
     link_open(AGENT_SOCKET, starts, fence_lease_end_ms());
 }
 
-static void core_agent_went(void)
+static void core_agent_disconnected(void)
 {
-    core_agent_spoke(); /* its last words */
+    core_agent_readable(); /* its last words */
     link_close();
 }
 
@@ -349,7 +349,7 @@ static void core_on_end(int pid, int code, int signal)
     process_on_end(pid, code, signal);
 }
 
-static bool core_shutdown_was_asked(void)
+static bool core_shutdown_was_requested(void)
 {
     return shutdown_asked;
 }
@@ -357,14 +357,14 @@ static bool core_shutdown_was_asked(void)
 const struct warden_core warden_core = {
     .begin = core_begin,
     .tick = core_tick,
-    .agent_came = core_agent_came,
-    .agent_went = core_agent_went,
-    .agent_spoke = core_agent_spoke,
+    .agent_connected = core_agent_connected,
+    .agent_disconnected = core_agent_disconnected,
+    .agent_readable = core_agent_readable,
     .on_outcome = core_on_outcome,
     .on_empty = core_on_empty,
     .on_end = core_on_end,
     .leave = start_refuse_all,
     .stop_all = stop_all,
     .live_count = process_live_count,
-    .shutdown_was_asked = core_shutdown_was_asked,
+    .shutdown_was_requested = core_shutdown_was_requested,
 };

@@ -43,7 +43,7 @@ struct warden_kernel {
     int (*clone)(void *machine, int cgroup, int outcome);
     int (*signal)(void *machine, int pid, int number);
     int (*pipe)(void *machine, int ends[2]);
-    ssize_t (*take)(void *machine, int descriptor, void *bytes, size_t size);
+    ssize_t (*read_pipe)(void *machine, int descriptor, void *bytes, size_t size);
     void (*forget)(void *machine, int descriptor);
     /* Watches the descriptor; its events reach the library with `slot`. */
     void (*listen)(void *machine, int descriptor, uint32_t slot);
@@ -55,16 +55,16 @@ struct warden_kernel {
 struct warden_core {
     void (*begin)(const struct warden_kernel *kernel, uint64_t lease_ms);
     void (*tick)(void);
-    void (*agent_came)(unsigned starts);
-    void (*agent_went)(void);
-    void (*agent_spoke)(void);
+    void (*agent_connected)(unsigned starts);
+    void (*agent_disconnected)(void);
+    void (*agent_readable)(void);
     void (*on_outcome)(uint32_t slot);
     void (*on_empty)(uint32_t slot);
     void (*on_end)(int pid, int code, int signal);
     void (*leave)(void); /* as on a signal; later it stops what the agent has not */
     void (*stop_all)(void);
     unsigned (*live_count)(void);
-    bool (*shutdown_was_asked)(void);
+    bool (*shutdown_was_requested)(void);
 };
 extern const struct warden_core warden_core;
 

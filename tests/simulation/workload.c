@@ -5,12 +5,12 @@
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/http.h"
 #include "tests/simulation/node.h"
-#include "tests/simulation/process_habits.h"
+#include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include <string.h>
 
-#define PATIENCE (12 * SECOND)
+#define REQUEST_TIMEOUT (12 * SECOND)
 #define PAUSE (300 * MILLISECOND)
 #define TRIES_MAX 400
 
@@ -26,7 +26,7 @@ struct submission {
     Brood__Command *command;
     unsigned tries, try_number; /* answers to earlier attempts are ignored */
     bool known;
-    void (*told)(void *data, enum fault_code fault);
+    void (*on_result)(void *data, enum fault_code fault);
     void *data;
 };
 
@@ -78,40 +78,41 @@ static void try_later(struct submission *submission)
              attempt_new(submission));
 }
 
-static void conclude(struct submission *submission, const struct answer *answer)
+static void conclude(struct submission *submission, const struct response *response)
 {
     submission->known = true;
     trace("operator: %s -> %s at %" G_GUINT64_FORMAT, submission->text,
-          answer->fault == FAULT_NONE ? "done" : fault_code_name(answer->fault), answer->revision);
-    if (answer->fault == FAULT_NONE) {
+          response->fault == FAULT_NONE ? "done" : fault_code_name(response->fault),
+          response->revision);
+    if (response->fault == FAULT_NONE) {
         coverage_count(COVERED_OPERATOR_ACKNOWLEDGED);
-        checks_acknowledged(answer->revision);
+        checks_acknowledged(response->revision);
     }
     /* A name that nobody else uses, with an Idempotency-Key. */
-    if (submission->command->idempotency_key != NULL && answer->fault == FAULT_EXISTS)
+    if (submission->command->idempotency_key != NULL && response->fault == FAULT_EXISTS)
         world_fail("%s was asked for once, and the answer is that it exists already",
                    submission->text);
-    if (submission->told != NULL) submission->told(submission->data, answer->fault);
+    if (submission->on_result != NULL) submission->on_result(submission->data, response->fault);
 }
 
-static void on_answer(void *data, const struct answer *answer)
+static void on_response(void *data, const struct response *response)
 {
     struct attempt *attempt = data;
     struct submission *submission = attempt->submission;
     if (!submission->known && attempt->number == submission->try_number) {
-        bool nothing_happened = answer->status == 0 || answer->fault == FAULT_NO_LEADER ||
-                                answer->fault == FAULT_UNAVAILABLE;
-        if (nothing_happened || answer->fault == FAULT_UNKNOWN_OUTCOME) {
+        bool nothing_happened = response->status == 0 || response->fault == FAULT_NO_LEADER ||
+                                response->fault == FAULT_UNAVAILABLE;
+        if (nothing_happened || response->fault == FAULT_UNKNOWN_OUTCOME) {
             if (!nothing_happened) coverage_count(COVERED_OPERATOR_UNKNOWN);
             try_later(submission);
         } else {
-            conclude(submission, answer);
+            conclude(submission, response);
         }
     }
     attempt_free(attempt);
 }
 
-static void out_of_patience(void *data)
+static void on_timeout(void *data)
 {
     struct attempt *attempt = data;
     if (!attempt->submission->known && attempt->number == attempt->submission->try_number) {
@@ -129,10 +130,10 @@ static void try_submission(struct submission *submission)
     request->command = g_malloc(MAX(request->command_size, 1));
     brood__command__pack(submission->command, request->command);
     request->from = workload.options.network;
-    request->answered = on_answer;
+    request->responded = on_response;
     request->lost = attempt_free;
     request->data = attempt_new(submission);
-    world_in(PATIENCE, NULL, out_of_patience, attempt_free, attempt_new(submission));
+    world_in(REQUEST_TIMEOUT, NULL, on_timeout, attempt_free, attempt_new(submission));
     http_send(request, 1 + (unsigned)random_below(RANDOM_WORKLOAD, servers_count()));
 }
 
@@ -164,14 +165,14 @@ static char *describe(const Brood__Command *command)
     }
 }
 
-void workload_submit(Brood__Command *command, void (*told)(void *data, enum fault_code fault),
+void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum fault_code fault),
                      void *data)
 {
     struct submission *submission = g_new0(struct submission, 1);
     g_atomic_ref_count_init(&submission->references);
     submission->command = command;
     submission->text = describe(command);
-    submission->told = told;
+    submission->on_result = on_result;
     submission->data = data;
     try_submission(submission);
     submission_unref(submission);
@@ -266,25 +267,25 @@ static void submit_supervisors(void)
 
 static char *draw_spec(const char *name)
 {
-    uint64_t nature = random_of(name);
+    uint64_t name_hash = random_of(name);
     static const char *const restarts[] = {"permanent", "permanent", "permanent", "transient",
                                            "temporary"};
     static const int shutdowns[] = {0, 300, 2000, 5000, -1};
-    int shutdown_ms = shutdowns[nature / 17 % 5];
+    int shutdown_ms = shutdowns[name_hash / 17 % 5];
     /* A child that ignores SIGTERM needs a finite shutdown_ms, or it would never stop. */
-    if (process_habits(name, 0, 0).stubborn) shutdown_ms = MAX(shutdown_ms, 0);
+    if (process_behaviour(name, 0, 0).ignores_sigterm) shutdown_ms = MAX(shutdown_ms, 0);
     return g_strdup_printf(
         "{\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT "\"],"
         "\"restart\":\"%s\",\"shutdown_ms\":%d,\"partition\":\"%s\",\"retain_ms\":20000,"
         "\"channel\":%s,\"handoff_timeout_ms\":1000,"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
-        name, supervisors[nature / 29 % G_N_ELEMENTS(supervisors)].name,
+        name, supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name,
         random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
-        random_below(RANDOM_WORKLOAD, 3), restarts[nature / 3 % 5], shutdown_ms,
-        nature / 101 % 6 == 0       ? "hold"
+        random_below(RANDOM_WORKLOAD, 3), restarts[name_hash / 3 % 5], shutdown_ms,
+        name_hash / 101 % 6 == 0    ? "hold"
         : process_may_overlap(name) ? "overlap"
                                     : "fence",
-        nature / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(nature / 7 % 3));
+        name_hash / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(name_hash / 7 % 3));
 }
 
 /* An external name; it is refreshed only when it happens to be drawn again. */

@@ -18,7 +18,7 @@ void workload_open(const struct workload_options *options);
 void workload_begin(void);
 
 /* For scenarios: sends one command to a server until its outcome is known. `told` may be NULL. */
-void workload_submit(Brood__Command *command, void (*told)(void *data, enum fault_code fault),
+void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum fault_code fault),
                      void *data);
 /* `put NAME json…`: see workload.c. */
 Brood__Command *workload_put(const char *name, const char *spec_json, bool create_only);

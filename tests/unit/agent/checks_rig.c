@@ -1,6 +1,7 @@
 #include "tests/unit/agent/checks_rig.h"
 #include "agent/start/runner_order.h"
 #include "base/clock.h"
+#include "base/files/folder.h"
 #include <check.h>
 #include <glib.h>
 #include <stdlib.h>
@@ -113,8 +114,7 @@ void checks_rig_tear_down(void)
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     launch_free(launch);
-    g_autofree char *command = g_strdup_printf("rm -rf '%s'", directory);
-    ck_assert_int_eq(system(command), 0);
+    ck_assert(folder_remove(directory, NULL));
     g_free(directory);
 }
 
@@ -128,7 +128,7 @@ void run_for(uint64_t duration_ms)
 /* Until `counter` has a value of at least `wanted`. */
 void run_until(const unsigned *counter, unsigned wanted, const char *what)
 {
-    uint64_t end_ms = clock_boot_ms() + PATIENCE_MS;
+    uint64_t end_ms = clock_boot_ms() + TEST_TIMEOUT_MS;
     while (*counter < wanted && clock_boot_ms() < end_ms)
         run_for(1);
     ck_assert_msg(*counter >= wanted, "not in time: %s; last: %s", what, last);

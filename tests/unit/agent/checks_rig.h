@@ -4,7 +4,7 @@
 #define BROOD_TESTS_UNIT_AGENT_CHECKS_RIG_H
 
 #include "agent/checks/checks.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -1,8 +1,9 @@
 #include "agent/agent_http.h"
 #include "base/clock.h"
+#include "base/files/folder.h"
 #include "client/client.h"
 #include "tests/lib/busy_daemon.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <string.h>
@@ -63,14 +64,13 @@ static void tear_down(void)
     logs_close(logs);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    g_autofree char *command = g_strdup_printf("rm -rf %s", directory);
-    ck_assert(g_spawn_command_line_sync(command, NULL, NULL, NULL, NULL));
+    ck_assert(folder_remove(directory, NULL));
     g_free(directory);
 }
 
 #define UNTIL(condition)                                                                           \
     do {                                                                                           \
-        uint64_t limit_ms = clock_boot_ms() + PATIENCE_MS;                                         \
+        uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS;                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come", #condition);              \
             uv_run(&loop, UV_RUN_ONCE);                                                            \
@@ -222,7 +222,7 @@ START_TEST(many_followers_and_readers_do_not_disturb_each_other)
     for (unsigned i = 0; i < FOLLOWERS; i++)
         calls[i] = send_request("GET", "/v1/children/web/logs?follow&tail=5", &gots[i]);
     write_text(out_fd, "line\n");
-    uint64_t limit_ms = clock_boot_ms() + 2 * PATIENCE_MS;
+    uint64_t limit_ms = clock_boot_ms() + 2 * TEST_TIMEOUT_MS;
     while (complete < FOLLOWERS && clock_boot_ms() < limit_ms) {
         uv_run(&loop, UV_RUN_ONCE);
         for (complete = 0; complete < FOLLOWERS; complete++)

@@ -1,6 +1,6 @@
 #include "agent/messages/channel.h"
 #include "base/clock.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -71,7 +71,7 @@ static void listen_to(int fd)
 
 #define UNTIL(condition)                                                                           \
     do {                                                                                           \
-        uint64_t limit_ms = clock_boot_ms() + PATIENCE_MS;                                         \
+        uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS;                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come", #condition);              \
             uv_run(&loop, UV_RUN_NOWAIT);                                                          \
@@ -348,7 +348,7 @@ START_TEST(a_child_that_floods_is_listened_to_at_a_bounded_rate)
             at = (at + (size_t)size) % 50000;
         }
         uv_run(&loop, UV_RUN_NOWAIT);
-        ck_assert_uint_lt(clock_boot_ms() - begin_ms, PATIENCE_MS);
+        ck_assert_uint_lt(clock_boot_ms() - begin_ms, TEST_TIMEOUT_MS);
     }
     ck_assert_uint_ge(clock_boot_ms() - begin_ms, 2 * CHANNEL_READ_MS);
     while (at != 0) {

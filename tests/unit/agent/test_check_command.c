@@ -38,7 +38,7 @@ static void run_command(char **command, size_t count, int64_t timeout_ms)
 START_TEST(a_command_that_fails_is_told_of)
 {
     run_command(bad_commands[_i].command, bad_commands[_i].count,
-                bad_commands[_i].command == hanging ? 300 : PATIENCE_MS);
+                bad_commands[_i].command == hanging ? 300 : TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     expect_last(bad_commands[_i].reason);
 }
@@ -75,7 +75,7 @@ END_TEST
 START_TEST(a_user_that_is_gone_is_told_of)
 {
     spec.user = (char[]){"no-such-user"};
-    run_command(bad, G_N_ELEMENTS(bad), PATIENCE_MS);
+    run_command(bad, G_N_ELEMENTS(bad), TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     expect_last("user 'no-such-user' does not exist");
 }
@@ -85,7 +85,7 @@ END_TEST
 static pid_t read_pid(const char *path)
 {
     g_autofree char *text = NULL;
-    for (int round = 0; round < PATIENCE_MS / 10; round++) {
+    for (int round = 0; round < TEST_TIMEOUT_MS / 10; round++) {
         g_free(g_steal_pointer(&text));
         if (g_file_get_contents(path, &text, NULL, NULL) && strchr(text, '\n') != NULL)
             return (pid_t)atoi(text);
@@ -107,7 +107,7 @@ START_TEST(what_a_command_has_started_ends_with_it)
     health.failures = 1000;
     child_checks_update(checks, "web");
     pid_t helper = read_pid(path);
-    for (int round = 0; round < PATIENCE_MS / 10 && kill(helper, 0) == 0; round++)
+    for (int round = 0; round < TEST_TIMEOUT_MS / 10 && kill(helper, 0) == 0; round++)
         run_for(10);
     ck_assert(kill(helper, 0) != 0 && errno == ESRCH);
 }
@@ -119,7 +119,7 @@ START_TEST(a_script_without_an_interpreter_is_run_by_the_shell)
     char *command[] = {path, (char[]){"5"}};
     ck_assert(g_file_set_contents(path, "exit $1\n", -1, NULL));
     ck_assert_int_eq(chmod(path, 0755), 0);
-    run_command(command, G_N_ELEMENTS(command), PATIENCE_MS);
+    run_command(command, G_N_ELEMENTS(command), TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     expect_last("exited with 5");
 }
@@ -129,7 +129,7 @@ START_TEST(a_command_sees_what_the_child_sees)
 {
     char *path = g_build_filename(directory, "seen", NULL);
     char *seeing[] = {"sh", "-c", "test \"$BROOD_NAME\" = web && echo x >>\"$1\"", "sh", path};
-    run_command(seeing, G_N_ELEMENTS(seeing), PATIENCE_MS);
+    run_command(seeing, G_N_ELEMENTS(seeing), TEST_TIMEOUT_MS);
     g_autofree char *text = NULL;
     for (int round = 0; round < 400; round++) {
         g_free(g_steal_pointer(&text));

@@ -90,7 +90,7 @@ START_TEST(another_program_at_its_port_does_not_answer_for_it)
 {
     status.pid = begin_other(); /* and this process, which serves, is none of the child's */
     serve("HTTP/1.1 200 OK\r\n\r\n");
-    watch_health(_i == 0 ? BROOD__HEALTH__TYPE__HTTP : BROOD__HEALTH__TYPE__TCP, PATIENCE_MS);
+    watch_health(_i == 0 ? BROOD__HEALTH__TYPE__HTTP : BROOD__HEALTH__TYPE__TCP, TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     g_autofree char *who = g_strdup_printf("pid %d (", getpid());
     expect_last(getenv("BROOD_NAME") == NULL ? who : "child '");
@@ -128,7 +128,8 @@ static const struct {
 START_TEST(a_page_that_is_not_well_is_told_of)
 {
     serve(bad_responses[_i].response);
-    watch_health(BROOD__HEALTH__TYPE__HTTP, bad_responses[_i].response == NULL ? 300 : PATIENCE_MS);
+    watch_health(BROOD__HEALTH__TYPE__HTTP,
+                 bad_responses[_i].response == NULL ? 300 : TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
     expect_last("its health check failed 2 times in a row; last: GET :");
     expect_last(bad_responses[_i].reason);

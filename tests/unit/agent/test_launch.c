@@ -1,5 +1,6 @@
 #include "agent/start/account.h"
 #include "agent/start/launch.h"
+#include "base/files/folder.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
@@ -25,8 +26,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     launch_free(launch);
-    g_autofree char *command = g_strdup_printf("rm -rf %s", directory);
-    ck_assert(g_spawn_command_line_sync(command, NULL, NULL, NULL, NULL));
+    ck_assert(folder_remove(directory, NULL));
     g_free(directory);
 }
 

@@ -2,8 +2,9 @@
 #include "agent/logs/log_reader.h"
 #include "agent/logs/logs.h"
 #include "base/clock.h"
+#include "base/files/folder.h"
 #include "model/limits.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -44,8 +45,7 @@ static void tear_down(void)
     logs_close(logs);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
-    g_autofree char *command = g_strdup_printf("rm -rf %s", directory);
-    ck_assert_int_eq(g_spawn_command_line_sync(command, NULL, NULL, NULL, NULL), TRUE);
+    ck_assert(folder_remove(directory, NULL));
     g_free(directory);
 }
 
@@ -214,7 +214,6 @@ static char *newest_file(void)
 START_TEST(a_file_that_was_moved_or_removed_is_made_anew)
 {
     g_autofree char *file = newest_file(), *moved = g_strconcat(file, "-old", NULL);
-    g_autofree char *command = g_strdup_printf("rm -rf %s", directory);
     struct log_reader *reader = open_reader(following, 100);
     write_text(out_fd, "one\n");
     expect_text(reader, "one\n");
@@ -222,7 +221,7 @@ START_TEST(a_file_that_was_moved_or_removed_is_made_anew)
     write_text(out_fd, "two\n");
     expect_text(reader, "two\n");
     expect_tail(both, 100, "two\n");
-    ck_assert(g_spawn_command_line_sync(command, NULL, NULL, NULL, NULL));
+    ck_assert(folder_remove(directory, NULL));
     write_text(out_fd, "three\n");
     expect_text(reader, "three\n");
     expect_tail(both, 100, "three\n");
@@ -273,7 +272,7 @@ START_TEST(nobody_waits_for_a_disk_that_stands_still)
     g_autofree char *path = g_build_filename(directory, "web", NULL), *file = newest_file();
     g_autofree char *line = g_strnfill(1000, 'x');
     char buffer[4096];
-    uint64_t written = 0, end_ms = clock_boot_ms() + PATIENCE_MS, longest_ms = 0;
+    uint64_t written = 0, end_ms = clock_boot_ms() + TEST_TIMEOUT_MS, longest_ms = 0;
     line[999] = '\n';
     ck_assert_int_eq(g_mkdir(path, 0700), 0);
     ck_assert_int_eq(mkfifo(file, 0600), 0);
@@ -477,7 +476,7 @@ START_TEST(a_watch_is_told_of_its_child_alone)
     struct logs_watch *watch = logs_watch(logs, "web", count_change, &changes);
     struct logs_watch *other = logs_watch(logs, "db", count_change, &changes);
     write_text(out_fd, "x\n");
-    uint64_t end_ms = clock_boot_ms() + PATIENCE_MS;
+    uint64_t end_ms = clock_boot_ms() + TEST_TIMEOUT_MS;
     while (changes == 0) {
         ck_assert(clock_boot_ms() < end_ms);
         uv_run(&loop, UV_RUN_NOWAIT);

@@ -3,7 +3,7 @@
 #include "agent/agent_http.h"
 #include "base/clock.h"
 #include "client/client.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <string.h>
@@ -75,7 +75,7 @@ static void tear_down(void)
 
 #define UNTIL(condition)                                                                           \
     do {                                                                                           \
-        uint64_t limit_ms = clock_boot_ms() + PATIENCE_MS;                                         \
+        uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS;                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come", #condition);              \
             uv_run(&loop, UV_RUN_NOWAIT);                                                          \

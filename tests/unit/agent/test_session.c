@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "client/endpoints.h"
-#include "tests/lib/patience.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/agent/fake_server.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
@@ -203,7 +203,7 @@ static void tear_down(void)
 
 #define UNTIL(condition)                                                                           \
     do {                                                                                           \
-        uint64_t limit_ms = clock_boot_ms() + PATIENCE_MS;                                         \
+        uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS;                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come; heard: %s", #condition,    \
                           hook_log->str);                                                          \
@@ -473,7 +473,7 @@ START_TEST(a_leave_is_the_last_word)
     session_hold(session);
     put("web", true);
     ck_assert_uint_eq(plane.reports, 0); /* held back */
-    session_leave(session, PATIENCE_MS);
+    session_leave(session, TEST_TIMEOUT_MS);
     UNTIL(logged("left 1"));
     ck_assert_uint_eq(plane.leavings, 1);
     ck_assert(logged("ended web; left 1"));
@@ -485,7 +485,7 @@ START_TEST(nothing_follows_a_leave)
     open_session(fake_server_address(plane.server));
     UNTIL(logged("all 7") && lease_end_ms != 0);
     session_hold(session);
-    session_leave(session, PATIENCE_MS);
+    session_leave(session, TEST_TIMEOUT_MS);
     UNTIL(logged("left 1"));
     /* Renewals that went on would be refused now, and the node registered again. */
     UNTIL(!uv_loop_alive(&loop));

@@ -1,4 +1,5 @@
 /* Manifests from files and folders. */
+#include "base/files/folder.h"
 #include "cli/manifest/manifest_file.h"
 #include "tests/unit/cli/suites.h"
 #include <glib/gstdio.h>
@@ -14,13 +15,7 @@ static void make_folder(void)
 
 static void remove_folder(void)
 {
-    GDir *names = g_dir_open(folder, 0, NULL);
-    for (const char *name = g_dir_read_name(names); name != NULL; name = g_dir_read_name(names)) {
-        g_autofree char *path = g_build_filename(folder, name, NULL);
-        g_unlink(path);
-    }
-    g_dir_close(names);
-    g_rmdir(folder);
+    ck_assert(folder_remove(folder, NULL));
     g_free(folder);
 }
 

@@ -6,8 +6,8 @@
 #include "http/http_thread.h"
 #include "raft_fsm/era.h"
 #include "server/server.h"
-#include "tests/lib/patience.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/timeout.h"
 
 #include <arpa/inet.h>
 #include <check.h>
@@ -58,7 +58,7 @@ static void *run(void *data)
 static void wait_for_leader(void)
 {
     size_t known = 0;
-    for (int i = 0; i < PATIENCE_MS / 20; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 20; i++) {
         selected_trial = known;
         struct response *response = send_request("GET", "/v1/cluster", "", NULL);
         if (response->status != 200 || text_of(response->json, "servers/0/http") == NULL) {
@@ -68,7 +68,7 @@ static void wait_for_leader(void)
             return;
         }
     }
-    ck_abort_msg("no leader after %d ms", PATIENCE_MS);
+    ck_abort_msg("no leader after %d ms", TEST_TIMEOUT_MS);
 }
 
 /* Nobody but the first leader is to lead, however slow the machine: the tests stay with it. */
@@ -85,7 +85,7 @@ static void open_trial(struct trial *trial, uint64_t id, size_t count)
     trial->directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
     http_options.data_dir = trial->directory;
     http_options.blob_bytes_max = http_options.blob_grace_ms = UINT32_MAX;
-    trial->raft = g_strdup_printf("127.0.0.1:%u", port_take());
+    trial->raft = g_strdup_printf("127.0.0.1:%u", port_reserve());
     trial->options = (struct server_options){.id = id,
                                              .data_dir = trial->directory,
                                              .raft = trial->raft,
@@ -206,7 +206,8 @@ void api_begin_era(void)
     shared_state_done(plane->state);
     proposals_submit(plane->proposals, &operation, command);
     brood__command__free_unpacked(command, NULL);
-    ck_assert_ptr_nonnull(g_async_queue_timeout_pop(done, PATIENCE_MS * G_GINT64_CONSTANT(1000)));
+    ck_assert_ptr_nonnull(
+        g_async_queue_timeout_pop(done, TEST_TIMEOUT_MS * G_GINT64_CONSTANT(1000)));
     ck_assert_int_eq(operation.result.fault.code, FAULT_NONE);
     apply_result_clear(&operation.result);
 }
@@ -252,7 +253,8 @@ char *read_until(int fd, const char *wanted)
 {
     GString *text = g_string_new(NULL);
     while (strstr(text->str, wanted) == NULL)
-        ck_assert_msg(receive(fd, text, PATIENCE_MS), "ended without '%s':\n%s", wanted, text->str);
+        ck_assert_msg(receive(fd, text, TEST_TIMEOUT_MS), "ended without '%s':\n%s", wanted,
+                      text->str);
     return g_string_free(text, FALSE);
 }
 
@@ -293,7 +295,7 @@ static void send_into(struct response *response, const char *method, const char 
                         method, path, headers, length, body == NULL ? "" : body);
 
     send_text(fd, request);
-    while (receive(fd, text, 4 * PATIENCE_MS)) {}
+    while (receive(fd, text, 4 * TEST_TIMEOUT_MS)) {}
     close(fd);
     parse(text->str, response);
     g_string_free(text, TRUE);
@@ -360,7 +362,7 @@ struct async_request *send_async(const char *method, const char *path, const cha
 void wait_for_waiting(unsigned count)
 {
     static const char gauge[] = "\nbrood_http_waiting ";
-    for (int i = 0; i < PATIENCE_MS / 10; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 10; i++) {
         const struct response *response = send_request("GET", "/metrics", "", NULL);
         const char *at = strstr(response->body, gauge);
         ck_assert_ptr_nonnull(at);

@@ -71,7 +71,8 @@ def wait_starts(cluster, starts, count=3):
 
 
 def fewest_ready(cluster, since):
-    """The lowest number of running replicas and surge replicas after the deployment `since` was made."""
+    """The lowest number of running replicas and surge replicas after the deployment `since` was
+    made."""
     ready, counts = set(), []
     for event in cluster.events(query="topic=child", server=cluster.wait_leader()):
         if event["name"].startswith("web-"):
