@@ -111,7 +111,7 @@ static bool try_respond(struct dns_server *server, const struct origin *origin,
     uv_buf_t packet;
     packet.base = (char *)g_bytes_get_data(response, &packet.len);
     /* If the socket's buffer is full the datagram is dropped, and the client retries. */
-    if (query.over_tcp) connection_send(origin->connection, packet.base, packet.len);
+    if (origin->connection != NULL) connection_send(origin->connection, packet.base, packet.len);
     else uv_udp_try_send(&server->udp, &packet, 1, (const struct sockaddr *)&origin->address);
     return true;
 }

@@ -168,6 +168,7 @@ static void add_child_event(struct state *state, const char *type, const struct 
                             const struct child_record *next, const char *reason)
 {
     const struct child_record *shown = next != NULL ? next : old;
+    g_assert(shown != NULL);
     bool has_left = old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0;
     struct event event = {
         .topic = BROOD__EVENT__TOPIC__CHILD,

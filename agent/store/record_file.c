@@ -98,8 +98,8 @@ static bool read_place(struct record_file *file, const char *name, const struct 
     if (!ensure_open(file, error)) return false;
     ssize_t size = pread(file->fd, text, place->size, (off_t)place->at);
     if (size < 0) return fail_errno(error, "read", file->path);
-    if (parse(text, (size_t)size, record) == place->size && strcmp(record->name, name) == 0)
-        return true;
+    size_t parsed = parse(text, (size_t)size, record);
+    if (parsed > 0 && parsed == place->size && strcmp(record->name, name) == 0) return true;
     return error_set(error, ERROR_FAILED, "read '%s': others have changed it", file->path);
 }
 

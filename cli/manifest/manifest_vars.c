@@ -155,7 +155,8 @@ struct filling {
 static bool refuse_unfilled(const struct filling *filling, const char *name,
                             const struct json_path *at)
 {
-    if (g_strcmp0(at->parent->key, "secrets") == 0) name = "..."; /* it may be part of a password */
+    /* In a secret, the name may be part of a password. */
+    if (at->parent != NULL && g_strcmp0(at->parent->key, "secrets") == 0) name = "...";
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
                           ? "brood sets no such variable here"

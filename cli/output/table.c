@@ -121,6 +121,7 @@ static void append_cut(GString *result, const char *text, unsigned width)
 
 char *table_format(const struct table *table, bool coloured, unsigned width)
 {
+    g_assert(table->columns > 0);
     GString *result = g_string_new(NULL);
     g_autofree unsigned *widths = g_new0(unsigned, table->columns);
     unsigned before_last = 0;

@@ -124,6 +124,7 @@ static bool is_open(const struct search *search, const struct mover *mover,
         return false;
     }
     if (mover->apart == NULL) return true;
+    g_assert(mover->spec != NULL && mover->spec->placement != NULL);
     if (g_hash_table_contains(mover->apart, node)) return false;
     for (guint i = 0; i < search->result->moves->len; i++) { /* children that will arrive there */
         const Brood__Move *move = g_ptr_array_index(search->result->moves, i);

@@ -198,6 +198,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
     if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)
         candidate->refusal = "full";
     if (candidate->refusal == NULL && apart != NULL) {
+        g_assert(spec != NULL);
         const char *node = candidate->node->name;
         const char *entry = g_hash_table_lookup(apart, node);
         if (entry == NULL) entry = apart_from_chosen(scheduler, child, spec->placement, node);

@@ -346,7 +346,7 @@ static const struct addrinfo *choose(const struct addrinfo *found)
     int count = 0;
     for (const struct addrinfo *each = found; each != NULL; each = each->ai_next)
         count++;
-    for (int skipped = g_random_int_range(0, count); skipped > 0; skipped--)
+    for (int skip = g_random_int_range(0, count); skip > 0 && found->ai_next != NULL; skip--)
         found = found->ai_next;
     return found;
 }

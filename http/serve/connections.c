@@ -42,6 +42,7 @@ bool connections_is_local(struct MHD_Connection *handle)
     struct sockaddr_storage address;
     socklen_t size = sizeof address;
     char own[INET6_ADDRSTRLEN];
+    memset(&address, 0, size); /* the static analyzer does not see that getsockname fills it */
     if (getsockname(descriptor_of(handle), (struct sockaddr *)&address, &size) != 0) return false;
     format_address(&address, own);
     /* The kernel gives a local client the address that it dials, or 127.0.0.1. */

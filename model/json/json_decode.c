@@ -146,7 +146,7 @@ static bool decode_secret(const cJSON *item, const struct json_path *path, Brood
 static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *item,
                          const struct json_path *path, void *member, struct fault *fault)
 {
-    double number;
+    double number = 0;
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
     case PROTOBUF_C_TYPE_SINT32:

@@ -158,7 +158,8 @@ static cJSON *copy_or_null(const cJSON *value)
 
 static void compare(cJSON *diff, const struct json_path *path, const cJSON *from, const cJSON *to)
 {
-    if (cJSON_IsObject(from) && cJSON_IsObject(to)) {
+    bool both = from != NULL && to != NULL;
+    if (both && cJSON_IsObject(from) && cJSON_IsObject(to)) {
         for (const cJSON *item = from->child; item != NULL; item = item->next) {
             struct json_path inner = json_path_key(path, item->string);
             compare(diff, &inner, item, json_member(to, item->string));
@@ -169,7 +170,7 @@ static void compare(cJSON *diff, const struct json_path *path, const cJSON *from
         }
         return;
     }
-    if (cJSON_IsArray(from) && cJSON_IsArray(to) && cJSON_IsObject(from->child) &&
+    if (both && cJSON_IsArray(from) && cJSON_IsArray(to) && cJSON_IsObject(from->child) &&
         cJSON_GetArraySize(from) == cJSON_GetArraySize(to)) {
         size_t position = 0;
         for (const cJSON *a = from->child, *b = to->child; a != NULL; a = a->next, b = b->next) {

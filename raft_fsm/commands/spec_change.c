@@ -80,6 +80,7 @@ static bool visit_member(const struct child_record *child, void *data)
 /* Whether the entry matches the child under its new spec. */
 static bool will_be_named(const char *entry, const struct put *put)
 {
+    g_assert(entry != NULL);
     const char *group = g_str_has_prefix(entry, "group:") ? entry + strlen("group:") : NULL;
     if (group == NULL) return strcmp(entry, put->spec->name) == 0;
     return strings_contain(put->spec->groups, put->spec->n_groups, group) ||

@@ -66,7 +66,8 @@ static void set_expiry(const struct state *state, const Brood__TokenRequest *req
     else if (requested->kind == BROOD__TOKEN__KIND__JOIN)
         MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_JOIN_DEFAULT_MS);
     /* The admin of a scope cannot extend its own time. */
-    if (token_allows_all(maker, BROOD__RULE__RIGHT__ADMIN) || !maker->has_expires_at) return;
+    if (maker == NULL || !maker->has_expires_at) return;
+    if (token_allows_all(maker, BROOD__RULE__RIGHT__ADMIN)) return;
     if (!token->has_expires_at || token->expires_at > maker->expires_at)
         MESSAGE_SET(token, expires_at, maker->expires_at);
 }

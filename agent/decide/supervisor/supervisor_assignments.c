@@ -55,6 +55,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
                          const Brood__Assignment *assignment)
 {
     Brood__Assignment *before = child->assignment;
+    g_assert(before != NULL); /* only a disowned child has none */
     Brood__Assignment *now = assignment_copy(assignment);
     bool was_up = before->want == BROOD__ASSIGNMENT__WANT__UP;
     int64_t limit_ms = assignment_stop_ms(before), shutdown_ms = before->spec->shutdown_ms;
