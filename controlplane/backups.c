@@ -291,7 +291,7 @@ struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64
     backups->plane = plane;
     backups->server_id = server_id;
     backups->options = *options;
-    backups->pool = job_pool_open(loop, 1);
+    backups->pool = job_pool_open(loop, JOB_POOL_DEDICATED);
     uv_timer_init(loop, &backups->timer);
     backups->timer.data = backups;
     uv_timer_start(&backups->timer, on_tick, POLL_MS, POLL_MS);

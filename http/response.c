@@ -1,5 +1,6 @@
 #include "http/response.h"
 
+#include "base/decimal.h"
 #include "http/http_thread.h"
 #include "model/json/json.h"
 #include "model/json/json_text.h"
@@ -11,8 +12,7 @@
 
 /* ------------------------------------------------------------------ headers */
 
-#define NUMBER_SIZE 21 /* the digits of a uint64_t, and a zero byte */
-#define ETAG_SIZE (NUMBER_SIZE + 2)
+#define ETAG_SIZE (DECIMAL_SIZE + 2)
 
 static void format_etag(char text[ETAG_SIZE], uint64_t index)
 {
@@ -21,7 +21,7 @@ static void format_etag(char text[ETAG_SIZE], uint64_t index)
 
 static void add_number(struct MHD_Response *response, const char *name, uint64_t number)
 {
-    char text[NUMBER_SIZE];
+    char text[DECIMAL_SIZE];
     snprintf(text, sizeof text, "%" PRIu64, number);
     MHD_add_response_header(response, name, text);
 }

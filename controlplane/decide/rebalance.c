@@ -74,7 +74,7 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
         return true;
     }
     if (child->node == NULL) return false;
-    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never requested to */
+    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never asked to */
         return !rebalance_is_leaving(child) && took_ms > BEGIN_MAX_MS;
     return child->state != BROOD__CHILD_STATE__STARTING;
 }

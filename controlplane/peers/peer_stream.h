@@ -34,8 +34,8 @@ struct peer_hooks {
 };
 
 struct peer_stream;
-/* `address` is the one to listen on and to advertise to the
- * others (host:port). Warns in the log when peers are not authenticated. */
+/* `address` (host:port) is the one to listen on and to advertise to the others. Warns in the log
+ * when peers are not authenticated. */
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
                                      const struct peer_hooks *hooks, GError **error);

@@ -14,7 +14,7 @@
 #define PEER_TLS_CHUNK (16 * 1024)
 
 struct peer_tls;
-/* Keeps a reference to `credentials`, which have a certificate. */
+/* Keeps a reference to `credentials`. */
 struct peer_tls *peer_tls_new(struct tls_credentials *credentials, enum peer_role role);
 void peer_tls_free(struct peer_tls *tls); /* Accepts NULL */
 

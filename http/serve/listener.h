@@ -8,7 +8,7 @@
 /* Opens `count` non-blocking sockets that all listen on `address`, one for each thread that will
  * accept connections. `address` is host:port; the host may be in brackets, and port 0 lets the
  * kernel choose. Stores the sockets in `fds`, for the caller to close, and the port in `*port`. May
- * block while it resolves the host. errors  name the address. No socket stays open, and errno is
+ * block while it resolves the host. Errors name the address. No socket stays open, and errno is
  * EADDRINUSE if and only if another socket has the port. */
 bool listener_open(const char *address, int *fds, unsigned count, unsigned *port, GError **error);
 

@@ -25,7 +25,7 @@ struct replication {
     struct blob_copy copy;
     struct peer peers[2 * LIMIT_SERVERS]; /* with those that are being replaced */
     size_t peer_count;
-    bool has_body; /* so "not found", which requests one, is no response */
+    bool has_body; /* so "not found" would wrongly ask the client for the body */
     bool majority; /* of the servers is enough */
     size_t copies, failures;
     struct fault failure; /* the first */
