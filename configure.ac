@@ -70,6 +70,7 @@ IS(offsetof(struct raft, log.offset), 96);
     [AC_MSG_RESULT([no]); AC_MSG_ERROR([the structs of this raft.h are laid out in another way than those of libraft 0.15.0])])
 CPPFLAGS=$saved_CPPFLAGS LIBS=$saved_LIBS
 PKG_CHECK_MODULES([GNUTLS], [gnutls >= 3.7])
+PKG_CHECK_MODULES([NETTLE], [hogweed >= 3.7])
 PKG_CHECK_MODULES([LDNS], [ldns >= 1.8])
 PKG_CHECK_MODULES([MHD], [libmicrohttpd >= 0.9.75])
 PKG_CHECK_MODULES([CJSON], [libcjson >= 1.7.15])

@@ -124,23 +124,9 @@ static Brood__AgentRegistration *agent_describe(void *data)
 
 /* ---------------------------------------------------------------- the session's callbacks */
 
-/* Called when the lease's settings change and when the warden dies, not at each renewal. */
-static void keep_lease(struct agent *agent)
-{
-    g_autoptr(GError) error = NULL;
-    struct store_lease kept = {agent->lease.end_ms, agent->lease.lease_ms,
-                               agent->lease.kill_budget_ms};
-    if (!store_save_lease(agent->store, &kept, &error)) g_warning("%s", error->message);
-}
-
 static void on_lease(const struct lease *lease, void *data)
 {
-    struct agent *agent = data;
-    bool changed = lease->lease_ms != agent->lease.lease_ms ||
-                   lease->kill_budget_ms != agent->lease.kill_budget_ms;
-    agent->lease = *lease;
-    if (changed) keep_lease(agent);
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = *lease});
+    agent_feed(data, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = *lease});
 }
 
 static bool warden_has_read(void *data)
@@ -451,6 +437,15 @@ static int acquire_warden_lock(const char *data_dir)
     return -1;
 }
 
+static void keep_lease(struct agent *agent)
+{
+    g_autoptr(GError) error = NULL;
+    struct warden_lease lease =
+        agent->ready ? session_lease_view(agent->session).message : agent->inherited_lease;
+    if (lease.end_ms > clock_boot_ms() && !store_save_lease(agent->store, &lease, &error))
+        g_warning("%s", error->message);
+}
+
 void agent_outlive_warden(struct agent *agent)
 {
     int lock = acquire_warden_lock(agent->options->data_dir);
@@ -459,8 +454,7 @@ void agent_outlive_warden(struct agent *agent)
         g_warning("nothing is ended: the data directory belongs to another warden");
         return;
     }
-    /* The lease that a leave has erased must not come back. */
-    if (!agent->reporting_leave && agent->lease.end_ms > clock_boot_ms()) keep_lease(agent);
+    if (!agent->reporting_leave) keep_lease(agent); /* a leave has given it up */
     if (!agent_empty_leftovers(agent))
         g_warning("some processes of the dead warden cannot be killed");
     if (lock >= 0) close(lock);

@@ -51,8 +51,8 @@ struct agent {
     struct deadline prune;       /* of old output */
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
-    struct deadline save_again; /* while there are unsaved records */
-    struct lease lease;
+    struct deadline save_again;          /* while there are unsaved records */
+    struct warden_lease inherited_lease; /* from the previous agent; all zero: none */
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */

@@ -1,4 +1,4 @@
-/* leave.c — a node's clean leave: stop all children, erase the stored lease, report to the servers,
+/* leave.c — a node's clean leave: stop all children, give the lease up, report to the servers,
  * and let the warden exit. */
 #include "agent/agent_internal.h"
 #include "base/clock.h"
@@ -29,16 +29,6 @@ void agent_leave_check(struct agent *agent)
         return;
     agent->reporting_leave = true;
     deadline_set(&agent->leave_limit, UINT64_MAX);
-    /* Erase the stored lease first, or the next agent could start children that run elsewhere by
-     * then. If that fails, do not report the leave: the children move when the lease ends. */
-    struct store_lease none = {.lease_ms = agent->lease.lease_ms,
-                               .kill_budget_ms = agent->lease.kill_budget_ms};
-    g_autoptr(GError) error = NULL;
-    if (!store_save_lease(agent->store, &none, &error)) {
-        g_warning("the leave is not told: %s", error->message);
-        agent_on_left(false, agent);
-        return;
-    }
     agent_report_all(agent);
     session_leave(agent->session, REPORT_MS);
 }

@@ -54,6 +54,10 @@ agent_libagent_a_SOURCES = \
 	agent/messages/handoff.c agent/messages/handoff.h \
 	agent/messages/message_request.c agent/messages/message_request.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
+	agent/session/lease_holder.c agent/session/lease_holder.h \
+	agent/session/witness_socket.c agent/session/witness_socket.h \
+	agent/decide/vouches.c agent/decide/vouches.h \
+	agent/decide/formats/witness_packet.c agent/decide/formats/witness_packet.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \
@@ -67,4 +71,4 @@ agent_libagent_a_SOURCES = \
 	agent/store/store.c agent/store/store.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += warden/kernel/spawn.c
-AGENT_LIBS = agent/libagent.a $(HTTP_SERVE_LIBS) $(CLIENT_LIBS)
+AGENT_LIBS = agent/libagent.a $(HTTP_SERVE_LIBS) $(CLIENT_LIBS) $(NETTLE_LIBS)

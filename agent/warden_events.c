@@ -20,25 +20,16 @@
 static void on_hello(const struct warden_hello *message, void *data)
 {
     struct agent *agent = data;
-    struct store_lease kept = {.end_ms = 0};
     g_autoptr(GError) error = NULL;
     agent->weak = message->weak != 0;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
     child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup);
-    bool is_kept = store_read_lease(agent->store, &kept);
-    if (is_kept) {
-        agent->lease.lease_ms = kept.lease_ms;
-        agent->lease.kill_budget_ms = kept.kill_budget_ms;
-    }
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
-    uint64_t end_ms = message->lease_end_ms;
-    if (end_ms == 0 && kept.end_ms > clock_boot_ms()) {
-        end_ms = kept.end_ms;
-        if (!warden_link_lease(agent->link, end_ms, kept.lease_ms, &error))
-            g_warning("lease: %s", error->message);
-    }
-    /* Without T and K nothing can be said about what may be started. */
-    if (is_kept) lease_recall(&agent->lease, end_ms, kept.lease_ms);
+    struct warden_lease *lease = &agent->inherited_lease;
+    if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)
+        *lease = message->lease;
+    else if (!warden_link_lease(agent->link, lease, &error)) g_warning("lease: %s", error->message);
+    uint64_t end_ms = lease->end_ms;
     g_message("hello children=%u containment=%s agent_starts=%u lease_left_ms=%" PRId64,
               message->child_count, agent->weak ? "weak" : "cgroup", message->agent_starts,
               end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
@@ -85,9 +76,11 @@ static void on_ready(void *data)
     struct agent *agent = data;
     if (agent->ready) return;
     agent->ready = true;
-    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = agent->lease});
+    agent_feed(agent, &(struct supervisor_event){
+                          .kind = EVENT_LEASE, .lease = lease_of_message(&agent->inherited_lease)});
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LISTED});
-    session_start(agent->session, &agent->lease);
+    session_start(agent->session, &agent->inherited_lease, agent_http_address(agent->http),
+                  agent->options->advertise);
     if (agent->leaving) agent_leave_begin(agent);
 }
 

@@ -356,12 +356,9 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
     return send_message(link, &message, sizeof message, false, error);
 }
 
-bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms, GError **error)
+bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error)
 {
-    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
-                                   .end_ms = end_ms,
-                                   .lease_ms = lease_ms};
-    return send_message(link, &message, sizeof message, true, error);
+    return send_message(link, lease, sizeof *lease, true, error);
 }
 
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
@@ -386,12 +383,15 @@ bool warden_link_serving(struct warden_link *link, GError **error)
 
 /* ---- the lease ---- */
 
-void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
+bool warden_send_lease(int socket, const struct warden_lease *lease)
 {
-    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
-                                   .end_ms = end_ms,
-                                   .lease_ms = lease_ms};
-    send(socket, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
+    return send(socket, lease, sizeof *lease, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0;
+}
+
+bool warden_has_read_lease(int socket)
+{
+    int unread = 0;
+    return ioctl(socket, SIOCOUTQ, &unread) == 0 && unread == 0 && !warden_is_gone(socket);
 }
 
 void warden_send_hanging(int socket)

@@ -61,8 +61,8 @@ bool warden_link_stop(struct warden_link *link, const struct warden_identity *id
 /* Postpones the kill of a stopping process until at least `kill_after_ms` from now. */
 bool warden_link_extend(struct warden_link *link, const struct warden_identity *identity,
                         int64_t kill_after_ms, GError **error);
-bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms,
-                       GError **error);
+/* Gives a new warden the lease of the previous one, ahead of any start. */
+bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error);
 /* The end of this child has been dealt with (reported and accepted): the next agent need not
  * receive it. Without this the warden sends it to each new agent until the name is started again.
  */
@@ -77,8 +77,10 @@ bool warden_link_is_behind(const struct warden_link *link);
 bool warden_link_is_read(const struct warden_link *link);
 
 /* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
- * is dropped, and the next renewal replaces it. */
-void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms);
+ * is dropped, the result is false, and the next renewal replaces it. */
+bool warden_send_lease(int socket, const struct warden_lease *lease);
+/* Whether the warden has read all of those. It may not have acted on the last one yet. */
+bool warden_has_read_lease(int socket);
 /* Asks the warden to kill and restart this agent, whose main loop hangs. */
 void warden_send_hanging(int socket);
 

@@ -163,12 +163,6 @@ char **endpoints_urls(const struct endpoints *endpoints, const char *path)
     return urls;
 }
 
-const char *endpoints_second(const struct endpoints *endpoints)
-{
-    guint second = (endpoints->current + 1) % endpoints->urls->len;
-    return g_ptr_array_index(endpoints->urls, second);
-}
-
 uint64_t endpoints_failed(struct endpoints *endpoints)
 {
     endpoints->current = (endpoints->current + 1) % endpoints->urls->len;

@@ -21,9 +21,6 @@ bool endpoints_use_tls(const struct endpoints *endpoints);
 void endpoints_free(struct endpoints *endpoints);
 /* The current one as "http://host:port"; borrowed until the next change. */
 const char *endpoints_current(const struct endpoints *endpoints);
-/* The one after the current one, for a second try in parallel; the current one when there is one
- * alone. */
-const char *endpoints_second(const struct endpoints *endpoints);
 /* All of them with `path` appended, the current one first. For g_strfreev. */
 char **endpoints_urls(const struct endpoints *endpoints, const char *path);
 /* The current server failed or has no leader: makes the next one current. Returns how many

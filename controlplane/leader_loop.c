@@ -9,8 +9,10 @@
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
+#include "controlplane/decide/terms_planner.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
+#include "model/lease_terms.h"
 
 #define POLL_MS 100          /* between two ticks */
 #define ROUND_MS 10          /* of decisions in one turn: elections and renewals wait behind them */
@@ -29,6 +31,7 @@ struct leader_loop {
     struct rebalance *rebalance;
     struct rollout_timers *rollouts;
     struct era_watch era;
+    struct terms_planner terms;
     Brood__PutCluster *new_cluster; /* all but its id */
     uv_timer_t timer;
     bool leads;
@@ -37,7 +40,8 @@ struct leader_loop {
     bool refused;            /* the queue accepts nothing: no round before the next tick */
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
-    unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight;
+    unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
+        terms_in_flight;
     uint64_t wall_ms;       /* at the last tick */
     uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t held_until_ms; /* moves, as last published */
@@ -156,38 +160,51 @@ bool leader_loop_may_have_heard(const struct leader_loop *loop, const struct nod
                                                             within_ms, clock_boot_ms());
 }
 
-void leader_loop_renew(struct leader_loop *loop, struct operation *renewal)
+/* Takes the write lock, under which the leases are changed, and updates them from the state. */
+static void lock_leases(struct leader_loop *loop)
 {
-    g_assert(renewal->kind == OPERATION_RENEWAL);
+    shared_state_lock(loop->state);
+    leases_configure(loop->leases, shared_state_peek(loop->state), clock_boot_ms());
+}
+
+void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
+{
+    g_assert(operation->kind == OPERATION_RENEWAL);
+    const struct lease_renewal *renewal = &operation->renewal;
+    struct apply_result *result = &operation->result;
     const struct state *state = shared_state_peek(loop->state);
     const struct node_record *node = state_node(state, renewal->node);
+    /* Only a leader that has taken over the leases of this term can record a grant. */
+    if (!loop->leads || !raft_node_is_ready(loop->node) ||
+        raft_node_term(loop->node) != loop->term) {
+        fault_set(&result->fault, FAULT_NO_LEADER, "", "this server is not the leader");
+        return;
+    }
     if (is_gone(node) || node->session != renewal->session) {
-        fault_set(&renewal->result.fault, FAULT_CONFLICT, "",
+        fault_set(&result->fault, FAULT_CONFLICT, "",
                   "this session of the node is over: register again");
         return;
     }
-    struct cluster_settings settings = state_settings(state);
-    shared_state_lock(loop->state);
-    leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
-    bool renewed = leases_renew(loop->leases, node->name, node->session, clock_boot_ms());
-    leases_note_stall(loop->leases, node->name, node->session, &renewal->stall);
+    lock_leases(loop);
+    result->grant =
+        leases_renew(loop->leases, renewal, loop->term, clock_boot_ms(), clock_wall_ms());
     shared_state_unlock(loop->state);
-    if (!renewed) {
+    if (result->grant == NULL) {
         trace_note(TRACE_LEASE, "%s refused: too late", node->name);
-        fault_set(&renewal->result.fault, FAULT_CONFLICT, "",
+        fault_set(&result->fault, FAULT_CONFLICT, "",
                   "the node's lease is over, and its children are being moved: register again");
         return;
     }
-    renewal->lease_ms = settings.lease_ms;
-    renewal->kill_budget_ms = settings.kill_budget_ms;
-    renewal->assignments_index = state_node_wanted_index(state, node->name);
+    MESSAGE_SET(result->grant, assignments_index, state_node_wanted_index(state, node->name));
+    result->grant->servers = state_server_addresses(state);
+    result->grant->n_servers = g_strv_length(result->grant->servers);
 }
 
-static bool grant_if_unknown(const struct node_record *node, void *data)
+static bool assume_if_unknown(const struct node_record *node, void *data)
 {
     struct leader_loop *loop = data;
     if (lacks_lease(loop, node))
-        leases_grant(loop->leases, node->name, node->session, clock_boot_ms());
+        leases_assume(loop->leases, node->name, node->session, clock_boot_ms());
     return true;
 }
 
@@ -195,13 +212,33 @@ static bool grant_if_unknown(const struct node_record *node, void *data)
  * now. */
 static void hold_off(struct leader_loop *loop)
 {
-    const struct state *state = shared_state_peek(loop->state);
-    struct cluster_settings settings = state_settings(state);
-    shared_state_lock(loop->state);
-    leases_clear(loop->leases);
-    leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
-    state_each_node(state, NULL, grant_if_unknown, loop);
+    lock_leases(loop);
+    state_each_node(shared_state_peek(loop->state), NULL, assume_if_unknown, loop);
     shared_state_unlock(loop->state);
+}
+
+static void log_witnesses(const Brood__LeaseTerms *current, const Brood__LeaseTerms *terms)
+{
+    if (current->next_witnesses == NULL || terms->next_witnesses != NULL) return;
+    g_autoptr(GString) names = g_string_new(NULL);
+    for (size_t i = 0; i < witness_set_size(terms->witnesses); i++)
+        g_string_append_printf(names, " %s", terms->witnesses->members[i]->name);
+    g_message("witnesses:%s", names->len > 0 ? names->str : " none");
+}
+
+static void tick_terms(struct leader_loop *loop, const struct state *state)
+{
+    if (loop->terms_in_flight > 0) return;
+    message_autofree Brood__LeaseTerms *terms =
+        terms_planner_tick(&loop->terms, state, loop->leases, clock_boot_ms(), clock_wall_ms());
+    if (terms == NULL) return;
+    if (terms->request_key == NULL && (terms->request_key = random_id_new(NULL)) == NULL) return;
+    log_witnesses(state_lease_terms(state), terms);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
+    command->put_cluster = message_new(&brood__put_cluster__descriptor);
+    command->put_cluster->terms = g_steal_pointer(&terms);
+    propose(loop, command, &loop->terms_in_flight);
 }
 
 /* ---- leadership */
@@ -214,6 +251,7 @@ static void become_leader(struct leader_loop *loop)
     loop->term = raft_node_term(loop->node);
     loop->event_position = events_end_position(state_events(state));
     loop->era = (struct era_watch){.number = 0};
+    loop->terms = (struct terms_planner){.idle = false};
     hold_off(loop);
     trace_note(TRACE_LEASE, "all granted, by a new leader");
     name_leases_clear(loop->names);
@@ -261,14 +299,14 @@ static void on_event(struct leader_loop *loop, const struct event *event)
 {
     reconciler_observe(loop->reconciler, event);
     if (event->assignment) raft_node_hasten_commit(loop->node); /* its agent may ask a follower */
+    if (event->topic == BROOD__EVENT__TOPIC__NODE || event->topic == BROOD__EVENT__TOPIC__CLUSTER)
+        loop->terms.idle = false;
     if (event->topic != BROOD__EVENT__TOPIC__NODE) return;
     g_message("node %s: %s%s%s", event->name, event->type, event->reason != NULL ? ": " : "",
               event->reason != NULL ? event->reason : "");
     const struct state *state = shared_state_peek(loop->state);
     const struct node_record *node = state_node(state, event->name);
-    struct cluster_settings settings = state_settings(state);
-    shared_state_lock(loop->state);
-    leases_configure(loop->leases, settings.lease_ms, settings.kill_budget_ms);
+    lock_leases(loop);
     if (is_gone(node)) {
         leases_forget(loop->leases, event->name);
     } else if (node->session == event->index) {
@@ -288,9 +326,8 @@ static void read_events(struct leader_loop *loop)
          * would never be started, and a missed node never be called lost. */
         loop->event_position = events_first_position(events);
         loop->rebuild = true;
-        shared_state_lock(loop->state);
-        state_each_node(state, NULL, grant_if_unknown, loop);
-        shared_state_unlock(loop->state);
+        loop->terms.idle = false;
+        hold_off(loop);
     }
     for (uint64_t at = loop->event_position; at < events_end_position(events); at++)
         on_event(loop, events_at(events, at));
@@ -395,10 +432,11 @@ static void on_tick(uv_timer_t *timer)
         return;
     }
     membership_loop_tick(loop->membership, loop->node);
-    shared_state_lock(loop->state);
+    read_events(loop); /* every node that has registered must have a lease before they are judged */
+    lock_leases(loop);
     leases_tick(loop->leases, clock_boot_ms());
     shared_state_unlock(loop->state);
-    bool settled = era_watch_tick(&loop->era, state, clock_boot_ms());
+    bool settled = era_watch_tick(&loop->era, state, loop->leases, clock_boot_ms());
     if (loop->nodes_in_flight == 0) {
         if (settled) settle_era(loop);
         GPtrArray *commands = g_ptr_array_new();
@@ -409,6 +447,7 @@ static void on_tick(uv_timer_t *timer)
         publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }
+    tick_terms(loop, state);
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
     uint64_t now_ms = clock_wall_ms();

@@ -15,8 +15,8 @@
 /* Writes that have waited this long, as for a slow disk, need few commits more than short turns. */
 #define BEHIND_MS 250
 #define QUORUM_TIMEOUT_MS 10000
-/* Renewals alone cost a log entry at most once in a hundredth of the lease, within these bounds.
- * The wait also delays the end of a lost node's lease. */
+/* Renewals alone cost a round of heartbeats at most once in a hundredth of the lease, within these
+ * bounds. The wait also delays the end of a lost node's lease. */
 #define RENEWAL_GAP_MIN_MS 50
 #define RENEWAL_GAP_MAX_MS 100
 
@@ -37,17 +37,18 @@ struct proposals {
     void *renew_data;
     uv_async_t wake;
     uv_timer_t gap; /* runs while renewals wait for others to share their barrier */
-    uint64_t barrier_at_ms;
+    uint64_t renewed_at_ms;
     uint64_t proposer, next_sequence; /* mark the entries of this process */
     bool stopped;
-    GQueue writes, readers;      /* that wait for the next batch; readers are renewals and trials */
-    GQueue barriers, confirming; /* that wait for the next read of Raft; for the one under way */
+    GQueue writes, trials;     /* that wait for the next batch */
+    GQueue barriers, renewals; /* that wait for the next read of Raft */
+    GQueue confirming;         /* of both kinds: they wait for the read under way */
 
     struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: completed */
     uint64_t batch_first;
     size_t batch_count;
-    GQueue applied;       /* of the batch, until finish_applied */
-    GQueue batch_readers; /* completed when the batch is over */
+    GQueue applied;      /* of the batch, until finish_applied */
+    GQueue batch_trials; /* completed when the batch is over */
 };
 
 /* ---- any thread */
@@ -120,12 +121,7 @@ void proposals_renew(struct proposals *proposals, struct operation *operation, c
 {
     operation->kind = OPERATION_RENEWAL;
     operation->entry = NULL;
-    operation->session = request->session;
-    operation->stall =
-        (struct agent_stall){.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms};
-    g_strlcpy(operation->stall.waits_for, request->waits_for != NULL ? request->waits_for : "",
-              sizeof operation->stall.waits_for);
-    g_strlcpy(operation->node, node, sizeof operation->node);
+    operation->renewal = lease_renewal_of(node, request);
     enqueue(proposals, operation);
 }
 
@@ -205,8 +201,10 @@ static void collect_one(struct proposals *proposals, const struct server_status 
         g_queue_push_tail_link(&proposals->barriers, &operation->link);
     } else if (!is_leader(proposals)) {
         refuse(operation, FAULT_NO_LEADER, NOT_LEADING);
+    } else if (operation->kind == OPERATION_RENEWAL) {
+        g_queue_push_tail_link(&proposals->renewals, &operation->link);
     } else if (operation->kind != OPERATION_WRITE) {
-        g_queue_push_tail_link(&proposals->readers, &operation->link);
+        g_queue_push_tail_link(&proposals->trials, &operation->link);
     } else if (operation->entry == NULL) {
         refuse(operation, FAULT_TOO_LARGE, "the request is too large for one log entry");
     } else if (!disk_level_admits(status->disk.level, operation->command_kind)) {
@@ -238,11 +236,11 @@ void proposals_collect(struct proposals *proposals)
         collect_one(proposals, &status, pop(&incoming));
 }
 
-/* Any entry that is proposed after a reader came serves as its barrier. */
-static void attach_readers(struct proposals *proposals)
+/* Any entry that is proposed after a trial came serves as its barrier. */
+static void attach_trials(struct proposals *proposals)
 {
-    while (proposals->readers.length > 0)
-        g_queue_push_tail_link(&proposals->batch_readers, &pop(&proposals->readers)->link);
+    while (proposals->trials.length > 0)
+        g_queue_push_tail_link(&proposals->batch_trials, &pop(&proposals->trials)->link);
 }
 
 static bool admit_server(const struct proposals *proposals, struct operation *operation)
@@ -279,17 +277,10 @@ static void propose_batch(struct proposals *proposals)
     }
     proposals->batch_count = count;
     if (count == 0) return;
-    attach_readers(proposals);
+    attach_trials(proposals);
     if (raft_node_propose(proposals->node, entries, sizes, count)) return;
     refuse_batch(proposals, FAULT_NO_LEADER, NOT_LEADING);
-    refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
-}
-
-static bool only_renewals(const GQueue *readers)
-{
-    for (const GList *at = readers->head; at != NULL; at = at->next)
-        if (((const struct operation *)at->data)->kind != OPERATION_RENEWAL) return false;
-    return true;
+    refuse_all(&proposals->batch_trials, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 static void on_gap(uv_timer_t *timer)
@@ -297,21 +288,23 @@ static void on_gap(uv_timer_t *timer)
     (void)timer; /* it only wakes the loop, which flushes before it waits again */
 }
 
-/* Renewals may wait a little, so that many share one barrier; trials do not. */
-static void propose_barrier(struct proposals *proposals)
+/* Renewals wait a little, so that many share one read. Until then the timer runs. */
+static bool renewals_are_due(struct proposals *proposals)
 {
+    if (proposals->renewals.length == 0) return false;
     uint64_t lease_ms = (uint64_t)state_settings(raft_node_state(proposals->node)).lease_ms;
     uint64_t gap_ms = CLAMP(lease_ms / 100, RENEWAL_GAP_MIN_MS, RENEWAL_GAP_MAX_MS);
-    uint64_t now_ms = clock_boot_ms(), due_ms = proposals->barrier_at_ms + gap_ms;
-    if (now_ms < due_ms && only_renewals(&proposals->readers)) {
-        if (!uv_is_active((uv_handle_t *)&proposals->gap))
-            uv_timer_start(&proposals->gap, on_gap, due_ms - now_ms, 0);
-        return;
-    }
-    proposals->barrier_at_ms = now_ms;
-    attach_readers(proposals);
+    uint64_t now_ms = clock_boot_ms(), due_ms = proposals->renewed_at_ms + gap_ms;
+    if (now_ms < due_ms && !uv_is_active((uv_handle_t *)&proposals->gap))
+        uv_timer_start(&proposals->gap, on_gap, due_ms - now_ms, 0);
+    return now_ms >= due_ms;
+}
+
+static void propose_barrier(struct proposals *proposals)
+{
+    attach_trials(proposals);
     if (!raft_node_barrier(proposals->node))
-        refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
+        refuse_all(&proposals->batch_trials, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 /* False: the read is still under way. */
@@ -322,9 +315,11 @@ static bool finish_read(struct proposals *proposals)
     if (outcome == READ_PENDING) return false;
     if (outcome == READ_FAILED) refuse_all(&proposals->confirming, FAULT_NO_LEADER, NOT_LEADING);
     while (proposals->confirming.length > 0) {
-        struct operation *barrier = pop(&proposals->confirming);
-        barrier->result.revision = state_revision(raft_node_state(proposals->node));
-        finish(barrier);
+        struct operation *operation = pop(&proposals->confirming);
+        operation->result.revision = state_revision(raft_node_state(proposals->node));
+        if (operation->kind == OPERATION_RENEWAL)
+            proposals->renew(proposals->renew_data, operation);
+        finish(operation);
     }
     return true;
 }
@@ -332,10 +327,16 @@ static bool finish_read(struct proposals *proposals)
 /* All that wait share a read. None joins the one under way, whose index may be older than it. */
 static void flush_barriers(struct proposals *proposals)
 {
-    if (!finish_read(proposals) || proposals->barriers.length == 0) return;
+    if (!is_leader(proposals)) refuse_all(&proposals->renewals, FAULT_NO_LEADER, NOT_LEADING);
+    if (!finish_read(proposals)) return;
+    bool renews = renewals_are_due(proposals);
+    if (proposals->barriers.length == 0 && !renews) return;
     if (is_leader(proposals) && !raft_node_is_ready(proposals->node)) return;
     proposals->confirming = proposals->barriers;
     g_queue_init(&proposals->barriers);
+    if (renews) proposals->renewed_at_ms = clock_boot_ms();
+    while (renews && proposals->renewals.length > 0)
+        g_queue_push_tail_link(&proposals->confirming, &pop(&proposals->renewals)->link);
     raft_node_begin_read(proposals->node);
     finish_read(proposals);
 }
@@ -346,12 +347,12 @@ void proposals_flush(struct proposals *proposals)
     flush_barriers(proposals);
     if (!is_leader(proposals)) {
         proposals_drop_writes(proposals);
-        refuse_all(&proposals->readers, FAULT_NO_LEADER, NOT_LEADING);
+        refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
         return;
     }
     if (!raft_node_is_ready(proposals->node) || raft_node_batch_in_flight(proposals->node)) return;
     if (proposals->writes.length > 0) propose_batch(proposals);
-    else if (proposals->readers.length > 0) propose_barrier(proposals);
+    else if (proposals->trials.length > 0) propose_barrier(proposals);
 }
 
 void proposals_wake(struct proposals *proposals)
@@ -380,14 +381,12 @@ void proposals_batch_over(struct proposals *proposals, bool lost)
     refuse_batch(
         proposals, FAULT_UNKNOWN_OUTCOME,
         "leadership was lost while this was being replicated; it may or may not have happened");
-    if (lost) refuse_all(&proposals->batch_readers, FAULT_NO_LEADER, NOT_LEADING);
-    while (proposals->batch_readers.length > 0) {
-        struct operation *reader = pop(&proposals->batch_readers);
-        if (reader->kind == OPERATION_RENEWAL) proposals->renew(proposals->renew_data, reader);
-        if (reader->kind == OPERATION_TRIAL) admit_server(proposals, reader);
-        if (reader->result.fault.code == FAULT_NONE)
-            reader->result.revision = state_revision(raft_node_state(proposals->node));
-        finish(reader);
+    if (lost) refuse_all(&proposals->batch_trials, FAULT_NO_LEADER, NOT_LEADING);
+    while (proposals->batch_trials.length > 0) {
+        struct operation *trial = pop(&proposals->batch_trials);
+        if (admit_server(proposals, trial))
+            trial->result.revision = state_revision(raft_node_state(proposals->node));
+        finish(trial);
     }
 }
 
@@ -406,10 +405,11 @@ void proposals_expire(struct proposals *proposals)
 {
     uint64_t now_ms = clock_boot_ms();
     expire_queue(&proposals->writes, now_ms);
-    expire_queue(&proposals->readers, now_ms);
+    expire_queue(&proposals->trials, now_ms);
     expire_queue(&proposals->barriers, now_ms);
+    expire_queue(&proposals->renewals, now_ms);
     expire_queue(&proposals->confirming, now_ms);
-    expire_queue(&proposals->batch_readers, now_ms);
+    expire_queue(&proposals->batch_trials, now_ms);
     for (size_t i = 0; i < proposals->batch_count; i++) {
         if (!is_overdue(proposals->batch[i], now_ms)) continue;
         refuse(g_steal_pointer(&proposals->batch[i]), FAULT_UNKNOWN_OUTCOME,
@@ -461,14 +461,15 @@ void proposals_stop(struct proposals *proposals)
 {
     proposals->stopped = true;
     refuse_all(&proposals->writes, FAULT_NO_LEADER, STOPPING);
-    refuse_all(&proposals->readers, FAULT_NO_LEADER, STOPPING);
+    refuse_all(&proposals->trials, FAULT_NO_LEADER, STOPPING);
     refuse_all(&proposals->barriers, FAULT_NO_LEADER, STOPPING);
+    refuse_all(&proposals->renewals, FAULT_NO_LEADER, STOPPING);
     refuse_all(&proposals->confirming, FAULT_NO_LEADER, STOPPING);
 }
 
 bool proposals_is_idle(const struct proposals *proposals)
 {
-    return proposals->batch_count == 0 && proposals->batch_readers.length == 0 &&
+    return proposals->batch_count == 0 && proposals->batch_trials.length == 0 &&
            (proposals->node == NULL || !raft_node_batch_in_flight(proposals->node));
 }
 

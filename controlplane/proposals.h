@@ -14,9 +14,6 @@ struct operation {
     void (*done)(struct operation *operation); /* in the loop's thread; must not block */
     void *data;                                /* the caller's own */
     struct apply_result result; /* the caller clears it; result.fault says how it went */
-    /* The response to a renewal, unless there is a fault. */
-    int64_t lease_ms, kill_budget_ms;
-    uint64_t assignments_index;
 
     /* The rest is private to the control plane. */
     enum { OPERATION_WRITE, OPERATION_BARRIER, OPERATION_RENEWAL, OPERATION_TRIAL } kind;
@@ -28,9 +25,7 @@ struct operation {
     Brood__Command__KindCase command_kind;
     uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
     /* Of a renewal: */
-    char node[64];
-    uint64_t session;
-    struct agent_stall stall;
+    struct lease_renewal renewal;
 };
 
 /* Stamps `command->at_ms` and queues a packed copy. Any thread. Faults, besides the command's own:
@@ -41,7 +36,8 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
 /* Done once this server has all that any had applied before this call: a read after that is
  * linearizable. FAULT_NO_LEADER: see raft_node_read_outcome; ask the leader then. Any thread. */
 void proposals_barrier(struct proposals *proposals, struct operation *operation);
-/* Renews a node's lease once an entry that was proposed after this call has been applied.
+/* Renews a node's lease once a quorum has confirmed, after this call, that this server leads. The
+ * response is in result.grant.
  * FAULT_CONFLICT: the session is not the node's newest, or the node is lost, and must register
  * again. Any thread. */
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,

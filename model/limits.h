@@ -86,6 +86,11 @@
 #define LIMIT_REBALANCE_MOVES 1000 /* in one search */
 #define LIMIT_LEASE_MIN_MS 2000
 #define LIMIT_LEASE_MAX_MS 300000
+#define LIMIT_LEASE_DEFAULT_MS 7500
+#define LIMIT_MAINTENANCE_MS 86400000
+#define LIMIT_OUTAGE_MAX_MS 604800000
+#define LIMIT_OUTAGE_DEFAULT_MS 86400000
+#define LIMIT_WITNESSES 5
 /* Commands that a cluster may have applied since a copy of its state was made: so many at once, and
  * so many more in each millisecond of the first day; one in each afterwards. */
 #define LIMIT_ERA_BURST (UINT64_C(1) << 26)

@@ -3,6 +3,7 @@ noinst_LIBRARIES += model/libmodel.a
 model_libmodel_a_SOURCES = \
 	model/arena.c model/arena.h \
 	model/fault.c model/fault.h \
+	model/lease_terms.c model/lease_terms.h \
 	model/limits.h \
 	model/message_check.c model/message_check.h \
 	model/nearest.c model/nearest.h \

@@ -257,6 +257,7 @@ void apply_result_clear(struct apply_result *result)
     supervisor_unref(result->supervisor);
     name_unref(result->name);
     message_free(result->registered);
+    message_free(result->grant);
     if (result->plan != NULL) g_ptr_array_unref(result->plan);
     if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
     memset(result, 0, sizeof *result);

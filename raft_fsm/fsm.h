@@ -18,6 +18,7 @@ struct apply_result {
     struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
+    Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
     /* Apply manifest: Brood__PlanStep *; freed with the result. */
     GPtrArray *plan;
     /* Apply manifest: char *, children that it omits but does not prune, LIMIT_MANIFEST_CHILDREN at

@@ -27,6 +27,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handoff.c \
+	raft_fsm/commands/lease_settings.c \
 	raft_fsm/commands/manifest.c \
 	raft_fsm/commands/misplaced.c \
 	raft_fsm/commands/names.c \

@@ -1,6 +1,7 @@
 #include "raft_fsm/state.h"
 #include "base/compare.h"
 #include "base/message.h"
+#include "model/lease_terms.h"
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
@@ -64,8 +65,11 @@ struct state *state_new(void)
     state->events = events_new(LIMIT_EVENTS);
     state->strings = string_cache_new();
     state->cluster_id = g_strdup("");
-    state->lease_ms = 10000;
+    state->lease_ms = LIMIT_LEASE_DEFAULT_MS;
     state->kill_budget_ms = 500;
+    state->max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
+    state->terms = message_new(&brood__lease_terms__descriptor);
+    state_fill_lease_terms(state, state->terms);
     state->format = STATE_FORMAT_OLDEST;
     state->servers = g_ptr_array_new_with_free_func(message_free);
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
@@ -107,6 +111,7 @@ void state_free(struct state *state)
     events_free(state->events);
     string_cache_free(state->strings);
     g_free(state->cluster_id);
+    message_free(state->terms);
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);
     g_hash_table_unref(state->idempotency);
@@ -346,8 +351,33 @@ struct cluster_settings state_settings(const struct state *state)
     return (struct cluster_settings){.cluster_id = state->cluster_id,
                                      .lease_ms = state->lease_ms,
                                      .kill_budget_ms = state->kill_budget_ms,
+                                     .max_outage_ms = state->max_outage_ms,
+                                     .maintenance_ms = state->maintenance_ms,
+                                     .maintenance_until = state->maintenance_until,
                                      .rebalance = state->rebalance,
                                      .format = state->format};
+}
+
+const Brood__LeaseTerms *state_lease_terms(const struct state *state)
+{
+    return state->terms;
+}
+
+void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms)
+{
+    MESSAGE_SET(terms, lease_ms, state->lease_ms);
+    MESSAGE_SET(terms, kill_budget_ms, state->kill_budget_ms);
+    MESSAGE_SET(terms, renew_ms, lease_renew_interval_ms(state->lease_ms, state_node_count(state)));
+    MESSAGE_SET(terms, max_outage_ms, state->max_outage_ms);
+    lease_terms_raise_longest(terms);
+}
+
+bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness)
+{
+    /* A recovered state does not know what has become of a node since the copy was made. */
+    if (state->era.settling) return witness->confirmed_dead;
+    const struct node_record *node = state_node(state, witness->name);
+    return node == NULL || node_is_gone(node);
 }
 
 uint64_t state_rebalance_index(const struct state *state)

@@ -323,13 +323,22 @@ bool apart_names(const char *entry, const struct child_record *child);
 
 struct cluster_settings {
     const char *cluster_id; /* "" until the first leader has named it */
-    int64_t lease_ms, kill_budget_ms;
+    /* What the operator has set. Nodes hold their leases under state_lease_terms, which follow. */
+    int64_t lease_ms, kill_budget_ms, max_outage_ms;
+    int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
+    uint64_t maintenance_until; /* its end, in milliseconds since 1970; it may have passed */
     Brood__RebalancePolicy rebalance;
     uint32_t format; /* in use: see format.h */
 };
 /* The revision at which the current rebalance was requested; 0 if none is running. */
 uint64_t state_rebalance_index(const struct state *state);
 struct cluster_settings state_settings(const struct state *state);
+/* Borrowed; never NULL. Their version is 0 until a leader has stored the first ones. */
+const Brood__LeaseTerms *state_lease_terms(const struct state *state);
+/* Copies the durations of the settings into `terms`, and raises terms->longest to them. */
+void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms);
+/* Whether a witness of the terms is known to hold no lease, without which it cannot vouch. */
+bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness);
 size_t state_server_count(const struct state *state);
 const Brood__ServerRecord *state_server(const struct state *state, size_t i); /* sorted by id */
 const Brood__ServerRecord *state_find_server(const struct state *state,

@@ -114,7 +114,9 @@ struct state {
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
     uint32_t format;
-    int64_t lease_ms, kill_budget_ms;
+    int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
+    uint64_t maintenance_until;
+    Brood__LeaseTerms *terms;
     Brood__RebalancePolicy rebalance;
     uint64_t rebalance_index; /* see state_rebalance_index */
     uint64_t outage_ms;       /* when no node was left, by at_ms; 0: never */

@@ -3,6 +3,7 @@
 #define BROOD_SERVER_CONFIG_H
 
 #include "controlplane/decide/disk_reserve.h"
+#include "model/limits.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -45,7 +46,7 @@ struct config {
  * snapshots stays in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state
  * that is larger than that has a longer log (raft_node_snapshot.c). */
 #define CONFIG_DEFAULTS                                                                            \
-    {.lease_ms = 10000,                                                                            \
+    {.lease_ms = LIMIT_LEASE_DEFAULT_MS,                                                           \
      .election_ms = 300,                                                                           \
      .heartbeat_ms = 30,                                                                           \
      .snapshot_threshold = 4096,                                                                   \

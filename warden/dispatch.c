@@ -23,7 +23,7 @@ uint32_t dispatch(void *message, size_t size)
     case WARDEN_RUNNER_REQUEST: stop_forward_runner_request(message); break;
     case WARDEN_SIGNAL: stop_signal(message); break;
     case WARDEN_STOP: stop_child(message); break;
-    case WARDEN_LEASE: fence_extend(message); break;
+    case WARDEN_LEASE: fence_restore_lease(message); break;
     case WARDEN_FORGET: process_forget(&((const struct warden_forget *)message)->identity); break;
     }
     return kind;

@@ -9,6 +9,8 @@
 #include "warden/warden_log.h"
 
 static struct lease_clock lease;
+static struct warden_lease last_message;
+static bool renewed; /* fence_set_lease has been called */
 /* Reported once for each lease that ends; there is nothing to report before the first. */
 static bool fence_reported = true, unkillable_reported = true;
 
@@ -17,9 +19,9 @@ void fence_open(uint64_t lease_ms)
     lease.lease_ms = lease_ms;
 }
 
-uint64_t fence_lease_end_ms(void)
+const struct warden_lease *fence_lease(void)
 {
-    return lease.end_ms;
+    return &last_message;
 }
 
 uint64_t fence_latest_start_ms(bool ends_with_lease)
@@ -34,27 +36,35 @@ bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms)
     return now_ms < fence_latest_start_ms(false);
 }
 
-void fence_extend(const struct warden_lease *message)
+static void set_lease(const struct warden_lease *message)
 {
-    uint64_t now_ms = clock_boot_ms(), former_lease_ms = lease.lease_ms;
-    switch (lease_clock_extend(&lease, now_ms, message->end_ms, message->lease_ms)) {
-    case LEASE_CLOCK_REFUSED:
-        log_warning("a lease of %llu ms is refused", (unsigned long long)message->lease_ms);
+    uint64_t now_ms = clock_boot_ms();
+    struct lease_clock former = lease;
+    if (!lease_clock_set(&lease, now_ms, message->end_ms, message->lease_ms)) {
+        log_warning("a lease of %llu ms that ends at %llu ms is refused",
+                    (unsigned long long)message->lease_ms, (unsigned long long)message->end_ms);
         return;
-    case LEASE_CLOCK_SAME: return;
-    case LEASE_CLOCK_SHORTENED:
-        log_warning("a lease that ends in more than its %llu ms is shortened to that",
-                    (unsigned long long)message->lease_ms);
-        break;
-    case LEASE_CLOCK_EXTENDED: break;
     }
+    last_message = *message;
+    if (lease.end_ms == former.end_ms && lease.lease_ms == former.lease_ms) return;
     fence_reported = false;
     unkillable_reported = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
     trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
     guardian_set_deadline(lease_clock_guard_ms(&lease));
-    /* Another length changes the margins, which may bring a deadline forward. */
-    if (lease.lease_ms != former_lease_ms) stop_on_tick(now_ms);
+    /* An earlier end, or other margins, may bring a deadline forward. */
+    if (lease.end_ms < former.end_ms || lease.lease_ms != former.lease_ms) stop_on_tick(now_ms);
+}
+
+void fence_set_lease(const struct warden_lease *message)
+{
+    renewed = true;
+    set_lease(message);
+}
+
+void fence_restore_lease(const struct warden_lease *message)
+{
+    if (!renewed) set_lease(message);
 }
 
 void fence_enforce(struct process *process, uint64_t now_ms)

@@ -5,10 +5,15 @@
 
 #include "warden/process_table.h"
 
-/* Sets the length of a lease. There is no lease before the first fence_extend. */
+/* Sets the length of a lease. There is no lease before the first fence_set_lease. */
 void fence_open(uint64_t lease_ms);
-void fence_extend(const struct warden_lease *message);
-uint64_t fence_lease_end_ms(void);
+/* For a message on the lease socket. */
+void fence_set_lease(const struct warden_lease *message);
+/* For one on the agent's main socket, which may have been overtaken: it is ignored after a renewal.
+ */
+void fence_restore_lease(const struct warden_lease *message);
+/* The last message that was accepted; all zero before the first. */
+const struct warden_lease *fence_lease(void);
 
 bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms);
 /* The last moment for an exec. Once there has been a lease it applies to every process: the request

@@ -36,7 +36,7 @@ struct shared {
     _Atomic uint64_t turn_ms; /* when the warden has run last */
 };
 static struct shared *shared;
-static int poke = -1; /* wakes a guardian that waits for no deadline */
+static int poke = -1; /* wakes a guardian that waits for no deadline, or a later one */
 
 /* Overwrites argv, which is contiguous in memory, to change what ps shows. */
 static void set_process_title(void)
@@ -205,7 +205,7 @@ void guardian_set_deadline(uint64_t deadline_ms)
 {
     if (shared == NULL) return;
     uint64_t former_ms = atomic_exchange(&shared->deadline_ms, deadline_ms);
-    if (former_ms != NEVER_MS && former_ms > clock_boot_ms()) return; /* it wakes up by then */
+    if (former_ms <= deadline_ms && former_ms > clock_boot_ms()) return; /* it wakes up by then */
     ssize_t ignored = write(poke, &(uint64_t){1}, sizeof(uint64_t));
     (void)ignored;
 }

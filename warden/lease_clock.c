@@ -1,18 +1,13 @@
 #include "warden/lease_clock.h"
+#include "model/limits.h"
 
-enum lease_clock_change lease_clock_extend(struct lease_clock *lease, uint64_t now_ms,
-                                           uint64_t end_ms, uint64_t lease_ms)
+bool lease_clock_set(struct lease_clock *lease, uint64_t now_ms, uint64_t end_ms, uint64_t lease_ms)
 {
-    if (lease_ms == 0 || lease_ms > LEASE_CLOCK_MAX_MS) return LEASE_CLOCK_REFUSED;
-    enum lease_clock_change change = LEASE_CLOCK_EXTENDED;
-    if (end_ms > now_ms && end_ms - now_ms > lease_ms) {
-        end_ms = now_ms + lease_ms;
-        change = LEASE_CLOCK_SHORTENED;
-    }
-    if (end_ms <= lease->end_ms) return LEASE_CLOCK_SAME;
-    lease->end_ms = end_ms;
-    lease->lease_ms = lease_ms;
-    return change;
+    if (lease_ms == 0 || lease_ms > LEASE_CLOCK_MAX_MS || end_ms == 0 ||
+        end_ms > now_ms + LEASE_CLOCK_MAX_MS + LIMIT_MAINTENANCE_MS)
+        return false;
+    *lease = (struct lease_clock){.end_ms = end_ms, .lease_ms = lease_ms};
+    return true;
 }
 
 static uint64_t before(uint64_t time_ms, uint64_t margin_ms)
@@ -32,7 +27,7 @@ uint64_t lease_clock_guard_ms(const struct lease_clock *lease)
 
 uint64_t lease_clock_stop_ms(const struct lease_clock *lease, int64_t shutdown_ms)
 {
-    uint64_t grace_ms = lease->lease_ms / 4;
+    uint64_t grace_ms = lease->lease_ms / 3;
     if (shutdown_ms >= 0 && (uint64_t)shutdown_ms < grace_ms) grace_ms = (uint64_t)shutdown_ms;
     return before(lease_clock_kill_ms(lease), grace_ms);
 }

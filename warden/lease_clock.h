@@ -3,7 +3,7 @@
  *
  *   now ───────── stop ─────────── kill ──── end
  *                  │<─min(shutdown,►│<─T/10─►│
- *                  │       T/4)     │        └ by now nothing of it lives
+ *                  │       T/3)     │        └ by now nothing of it lives
  *                  └ asked to end   └ killed                                             */
 #ifndef BROOD_WARDEN_LEASE_CLOCK_H
 #define BROOD_WARDEN_LEASE_CLOCK_H
@@ -18,17 +18,10 @@ struct lease_clock {
     uint64_t lease_ms;
 };
 
-enum lease_clock_change {
-    LEASE_CLOCK_EXTENDED,
-    LEASE_CLOCK_SAME,
-    LEASE_CLOCK_SHORTENED,
-    LEASE_CLOCK_REFUSED
-};
-/* Applies a granted renewal. An end that is earlier than the one that holds leaves everything as it
- * is (SAME); one that lies further ahead than a whole lease is SHORTENED to that, because no
- * renewal can have been sent in the future. REFUSED: `lease_ms` is 0 or above the maximum. */
-enum lease_clock_change lease_clock_extend(struct lease_clock *lease, uint64_t now_ms,
-                                           uint64_t end_ms, uint64_t lease_ms);
+/* Replaces the lease; the end may move back. Returns false and changes nothing if a value is 0, or
+ * beyond what any cluster can grant. */
+bool lease_clock_set(struct lease_clock *lease, uint64_t now_ms, uint64_t end_ms,
+                     uint64_t lease_ms);
 /* When a child with that `shutdown_ms` (-1: forever) is asked to end. */
 uint64_t lease_clock_stop_ms(const struct lease_clock *lease, int64_t shutdown_ms);
 /* When what is left is killed. */

@@ -230,7 +230,7 @@ void link_flush(void)
     if (agent.blocked) set_blocked(false, EPOLLIN);
 }
 
-void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
+void link_open(int descriptor, unsigned agent_starts, const struct warden_lease *lease)
 {
     agent.socket = descriptor;
     agent.phase = PHASE_HELLO;
@@ -239,7 +239,7 @@ void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms)
         .header = warden_header(WARDEN_HELLO, sizeof agent.hello),
         .protocol = WARDEN_PROTOCOL,
         .weak = cgroup_is_weak(),
-        .lease_end_ms = lease_end_ms,
+        .lease = *lease,
         .child_count = table_count(),
         .agent_starts = agent_starts,
     };

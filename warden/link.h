@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 /* Takes ownership of a new agent's socket, and sends it the whole table. */
-void link_open(int descriptor, unsigned agent_starts, uint64_t lease_end_ms);
+void link_open(int descriptor, unsigned agent_starts, const struct warden_lease *lease);
 /* The agent is gone. Does nothing when there is none. */
 void link_close(void);
 bool link_is_open(void);

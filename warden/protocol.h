@@ -19,13 +19,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WARDEN_PROTOCOL 2u
+#define WARDEN_PROTOCOL 3u
 #define WARDEN_SOCKET_FD 3
 #define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE and WARDEN_HANGING alone */
 #define WARDEN_NAME_SIZE 64
 #define WARDEN_MESSAGE_SIZE_MAX (96u * 1024)
 #define WARDEN_GROUPS_MAX 64
 #define WARDEN_CGROUP_SIZE 256
+#define WARDEN_NOTE_SIZE 2560
 #define WARDEN_LEFT_SIZE 96
 #define WARDEN_CHANNEL_FD 3 /* in a child that has a channel: its end of it */
 
@@ -163,11 +164,15 @@ struct warden_stop {
     int64_t kill_after_ms; /* -1: never */
 };
 
-/* Extends the lease, to at most `lease_ms` from now. */
+/* Replaces the lease, even by a shorter one. On the main socket it counts only until the first one
+ * arrives on WARDEN_LEASE_FD. */
 struct warden_lease {
     struct warden_header header;
-    uint64_t end_ms;   /* absolute; an earlier end is ignored */
+    uint64_t end_ms;   /* absolute; 0: there is no lease */
     uint64_t lease_ms; /* T, for the margins */
+    /* Not read by the warden, which only returns it in WARDEN_HELLO: a packed LeaseNote. */
+    uint64_t note_size;
+    uint8_t note[WARDEN_NOTE_SIZE];
 };
 
 struct warden_forget {
@@ -195,8 +200,8 @@ struct warden_lost {
 struct warden_hello {
     struct warden_header header;
     uint32_t protocol;
-    uint32_t weak; /* 1: no cgroups, containment is weak */
-    uint64_t lease_end_ms;
+    uint32_t weak;                   /* 1: no cgroups, containment is weak */
+    struct warden_lease lease;       /* the last one received; all zero if there was none */
     uint32_t child_count;            /* how many WARDEN_CHILD follow */
     uint32_t agent_starts;           /* how often an agent was started before this one */
     char cgroup[WARDEN_CGROUP_SIZE]; /* where the children's cgroups are made; "" when weak */

@@ -107,6 +107,9 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     if (identity != NULL && !request_name_is_good(identity->name)) return "its name is not one";
     if (header->kind == WARDEN_START || header->kind == WARDEN_START_RUNNER)
         return check_start(message, size, strings);
+    if (header->kind == WARDEN_LEASE &&
+        ((const struct warden_lease *)message)->note_size > WARDEN_NOTE_SIZE)
+        return "its note is too long";
     if (header->kind == WARDEN_SIGNAL) {
         int32_t number = ((const struct warden_signal *)message)->signal;
         if (number < 1 || number > SIGNAL_MAX) return "its signal is not one";

@@ -48,7 +48,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define LEASE_DEFAULT_MS 10000
 #define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
 #define WATCHDOG_FEED_MS 1000
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
@@ -431,7 +430,7 @@ static bool open_cgroups(const struct options *options)
 int main(int argc, char **argv)
 {
     (void)argc;
-    struct options options = {.lease_ms = LEASE_DEFAULT_MS};
+    struct options options = {.lease_ms = LIMIT_LEASE_DEFAULT_MS};
     open_descriptors();
     if (!read_options(&options, argv)) {
         print_usage();

@@ -57,7 +57,7 @@ void worker_receive_lease(void)
                                 ? "it is too long"
                                 : request_check(&message, (size_t)size, NULL);
         if (fault == NULL && message.header.kind == WARDEN_LEASE) {
-            fence_extend(&message);
+            fence_set_lease(&message);
         } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
             log_warning("the agent hangs: it is killed, and another one started");
             worker_signal(SIGKILL);
@@ -144,7 +144,7 @@ void worker_start(void)
     worker.started_ms = clock_boot_ms();
     log_info("the agent is started, pid %d", pid);
     open_lease_socket(lease_pair[0]);
-    link_open(pair[0], worker.starts++, fence_lease_end_ms());
+    link_open(pair[0], worker.starts++, fence_lease());
 }
 
 bool worker_is(pid_t pid)

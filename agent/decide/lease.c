@@ -1,86 +1,76 @@
 #include "agent/decide/lease.h"
+#include "model/lease_terms.h"
 #include "model/limits.h"
+#include <glib.h>
 
 #define PINGS_MIN 5
 
-void lease_configure(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
-                     uint64_t kill_budget_ms)
+void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms)
 {
-    lease->lease_ms = lease_ms;
-    lease->kill_budget_ms = kill_budget_ms;
-    lease->renew_at_ms = now_ms;
-    lease->sent_ms = lease->second_ms = 0;
+    *lease = (struct lease){
+        .lease_ms = (uint64_t)terms->lease_ms,
+        .kill_budget_ms = (uint64_t)terms->kill_budget_ms,
+        .renew_ms = (uint64_t)terms->renew_ms,
+        .duration_ms = (uint64_t)lease_terms_duration_ms(terms),
+        .max_outage_ms = (uint64_t)terms->max_outage_ms,
+    };
 }
 
-void lease_recall(struct lease *lease, uint64_t end_ms, uint64_t lease_ms)
+void lease_granted(struct lease *lease, uint64_t sent_ms, uint64_t duration_ms)
 {
-    if (end_ms > lease->end_ms) lease->end_ms = end_ms;
-    if (lease->lease_ms == 0) lease->lease_ms = lease_ms;
+    lease->granted_ms = MAX(lease->granted_ms, sent_ms);
+    lease->end_ms = MAX(lease->end_ms, sent_ms + duration_ms);
 }
 
-void lease_sent(struct lease *lease, uint64_t now_ms)
+static uint64_t outage_end_ms(const struct lease *lease)
 {
-    lease->sent_ms = now_ms;
-    lease->second_ms = 0;
+    return lease->granted_ms + lease->max_outage_ms;
 }
 
-uint64_t lease_second_at_ms(const struct lease *lease)
+bool lease_vouched(struct lease *lease, uint64_t sent_ms, uint64_t now_ms)
 {
-    return lease->sent_ms + lease_try_ms(lease) / 2;
+    uint64_t end_ms = MIN(sent_ms + lease->duration_ms, outage_end_ms(lease));
+    if (sent_ms == 0 || now_ms >= lease->end_ms || end_ms <= lease->end_ms) return false;
+    lease->end_ms = end_ms;
+    return true;
 }
 
-void lease_second_sent(struct lease *lease, uint64_t now_ms)
+uint64_t lease_renew_at_ms(const struct lease *lease, uint64_t phase)
 {
-    lease->second_ms = now_ms;
+    uint64_t due_ms = lease->granted_ms + lease->renew_ms;
+    return due_ms - (due_ms - phase % lease->renew_ms) % lease->renew_ms;
 }
 
-void lease_second_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
-                          uint64_t kill_budget_ms)
+uint64_t lease_timeout_ms(const struct lease *lease)
 {
-    lease->sent_ms = lease->second_ms;
-    lease_granted(lease, now_ms, lease_ms, kill_budget_ms);
+    return MAX(lease->lease_ms / 10, 100);
 }
 
-void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms, uint64_t kill_budget_ms)
+uint64_t lease_retry_ms(const struct lease *lease, uint64_t wait_ms)
 {
-    uint64_t end_ms = lease->sent_ms + lease_ms;
-    lease->lease_ms = lease_ms;
-    lease->kill_budget_ms = kill_budget_ms;
-    if (end_ms > lease->end_ms) lease->end_ms = end_ms;
-    lease->renew_at_ms = lease->sent_ms + lease_ms / 5;
-    if (lease->renew_at_ms < now_ms) lease->renew_at_ms = now_ms;
-    lease->sent_ms = lease->second_ms = 0;
+    return MIN(wait_ms, MAX(lease->lease_ms / 50, 50)); /* find a new leader soon */
 }
 
-void lease_keep_phase(struct lease *lease, uint64_t phase)
+uint64_t lease_overdue_ms(const struct lease *lease)
 {
-    uint64_t period_ms = lease->lease_ms / 5;
-    if (period_ms > 0) lease->renew_at_ms -= (lease->renew_at_ms - phase % period_ms) % period_ms;
+    return lease->renew_ms + lease->lease_ms / 6;
 }
 
-void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms)
+uint64_t lease_needs_witnesses_at_ms(const struct lease *lease)
 {
-    uint64_t most_ms = lease->lease_ms / 50; /* find a new leader soon after its election */
-    if (most_ms < 50) most_ms = 50;
-    lease->renew_at_ms = now_ms + (wait_ms < most_ms ? wait_ms : most_ms);
-    lease->sent_ms = lease->second_ms = 0;
+    if (lease->end_ms == 0 || lease->end_ms >= outage_end_ms(lease)) return UINT64_MAX;
+    return lease->end_ms - MIN(lease->end_ms, lease->duration_ms) + lease_overdue_ms(lease);
 }
 
-uint64_t lease_try_ms(const struct lease *lease)
+bool lease_may_vouch(const struct lease *lease, uint64_t now_ms)
 {
-    uint64_t try_ms = lease->lease_ms / 10;
-    return try_ms > 100 ? try_ms : 100;
-}
-
-uint64_t lease_renew_at_ms(const struct lease *lease)
-{
-    return lease->sent_ms != 0 ? UINT64_MAX : lease->renew_at_ms;
+    return now_ms < lease->end_ms && now_ms >= lease->granted_ms + lease_overdue_ms(lease);
 }
 
 bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease)
 {
     uint64_t margin = lease->kill_budget_ms;
-    uint64_t stopping = lease->lease_ms / 10 + lease->lease_ms / 4;
+    uint64_t stopping = lease->lease_ms / 10 + lease->lease_ms / 3;
     if (ends_with_lease && stopping > margin) margin = stopping;
     return lease->end_ms > now_ms && lease->end_ms - now_ms > margin;
 }

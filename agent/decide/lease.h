@@ -1,48 +1,53 @@
-/* lease.h — when to renew the node's lease, until when it runs, and what may be started under it.
- * Pure: times are CLOCK_BOOTTIME in milliseconds. A plain value. */
+/* lease.h — the node's lease: until when it runs, when to renew it, and what may be started under
+ * it. Pure: times are CLOCK_BOOTTIME in milliseconds. A plain value. */
 #ifndef BROOD_AGENT_DECIDE_LEASE_H
 #define BROOD_AGENT_DECIDE_LEASE_H
 
+#include "model/brood.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 
 struct lease {
-    uint64_t end_ms;         /* 0: there has been none */
-    uint64_t lease_ms;       /* T; 0 until the first grant or registration */
+    uint64_t end_ms;     /* 0: there has been none */
+    uint64_t granted_ms; /* when the last request that a leader granted was sent */
+    /* From the terms; 0 until there are some. */
+    uint64_t lease_ms;       /* T */
     uint64_t kill_budget_ms; /* K */
-    uint64_t renew_at_ms;    /* when to send the next request */
-    uint64_t sent_ms;        /* when the request under way was sent; 0: none is */
-    uint64_t second_ms;      /* the same for the hedged request to a second server */
+    uint64_t renew_ms;       /* between two renewals */
+    uint64_t duration_ms;    /* of an extension by witnesses */
+    uint64_t max_outage_ms;
 };
 
-/* Sets T and K, and makes a renewal due at once. */
-void lease_configure(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
-                     uint64_t kill_budget_ms);
-/* Takes over a lease that was granted to the previous agent. */
-void lease_recall(struct lease *lease, uint64_t end_ms, uint64_t lease_ms);
+/* Takes the durations from new terms, and drops the lease that was held under the former ones. A
+ * grant must follow at once. That is how a lease becomes shorter. */
+void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms);
 
-/* A request leaves at `now_ms`: the lease will count from this moment. */
-void lease_sent(struct lease *lease, uint64_t now_ms);
-/* It was granted: the end moves to (when it was sent) + T, never back. */
-void lease_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
-                   uint64_t kill_budget_ms);
-/* After a grant: brings the next renewal forward to a time that is `phase` modulo T/5. Agents with
- * different phases then do not stay in step after they have waited for the same election. */
-void lease_keep_phase(struct lease *lease, uint64_t phase);
-/* It was not: retry after `wait_ms`, at most T/50. */
-void lease_failed(struct lease *lease, uint64_t now_ms, uint64_t wait_ms);
+/* A leader has granted `duration_ms` to the request that was sent at `sent_ms`. The end never moves
+ * back. */
+void lease_granted(struct lease *lease, uint64_t sent_ms, uint64_t duration_ms);
+/* Enough witnesses have vouched for requests that were sent at `sent_ms` or later (0: none). That
+ * extends only a lease that still runs, and not beyond the longest outage. Returns whether the end
+ * moved. */
+bool lease_vouched(struct lease *lease, uint64_t sent_ms, uint64_t now_ms);
 
-/* When to send a hedged request to a second server: after T/20 without a response. */
-uint64_t lease_second_at_ms(const struct lease *lease);
-void lease_second_sent(struct lease *lease, uint64_t now_ms);
-/* The second one was granted: the end counts from when that was sent. Nothing is under way then. */
-void lease_second_granted(struct lease *lease, uint64_t now_ms, uint64_t lease_ms,
-                          uint64_t kill_budget_ms);
+/* When to send the next renewal after a grant: within one interval, at a time that is `phase`
+ * modulo the interval. Agents with different phases then do not stay in step after they have waited
+ * for the same election. */
+uint64_t lease_renew_at_ms(const struct lease *lease, uint64_t phase);
+/* How long one request may take: T/10. Another is sent after half of that. */
+uint64_t lease_timeout_ms(const struct lease *lease);
+/* The pause after a failed request: `wait_ms`, but at most T/50. */
+uint64_t lease_retry_ms(const struct lease *lease, uint64_t wait_ms);
 
-/* How long one try may take: T/10. */
-uint64_t lease_try_ms(const struct lease *lease);
-/* When to send the next request; UINT64_MAX while one is under way. */
-uint64_t lease_renew_at_ms(const struct lease *lease);
+/* The age at which a lease is overdue: longer than an election takes, and early enough for
+ * witnesses to extend it before any child is stopped. */
+uint64_t lease_overdue_ms(const struct lease *lease);
+/* From when the node asks the witnesses; UINT64_MAX if they could not extend the lease. */
+uint64_t lease_needs_witnesses_at_ms(const struct lease *lease);
+/* Whether this node vouches for others: only while it holds a lease, so that a lost node is known
+ * not to vouch, and only while no leader renews it, so that a node that is cut off alone is fenced.
+ */
+bool lease_may_vouch(const struct lease *lease, uint64_t now_ms);
 
 /* False with less than K left. For a process that ends with the lease, also false once the warden
  * may be stopping such processes. */

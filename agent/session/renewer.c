@@ -3,30 +3,41 @@
 #include "agent/session/request_slot.h"
 #include "agent/session/waits.h"
 #include "agent/warden_link.h"
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log/trace.h"
 #include "base/message.h"
 
 #define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
+#define ACKNOWLEDGE_MS 20      /* after new terms: time for the warden to read them */
 
 /* From the owner to the thread. A newer instruction replaces an older one. */
 struct instruction {
     bool given;
     uint64_t session; /* 0: nothing is to be renewed */
-    struct lease lease;
-    char **servers; /* NULL: as before */
+    uint64_t lease_ms;
+    struct lease_holder_options *start; /* NULL: none */
+    char **servers;                     /* NULL: as before */
     bool close;
 };
 
 /* From the thread to the owner. A newer result replaces an older one. */
 struct result {
-    uint64_t session; /* that it concerns */
-    struct lease lease;
+    uint64_t session;         /* that it concerns */
     Brood__LeaseGrant *grant; /* NULL: none */
     bool refused;
     char *failed; /* why; NULL: it has not */
     char *server;
+};
+
+/* One request for a renewal. */
+struct attempt {
+    struct request_slot slot; /* its owner is the attempt */
+    struct renewer *renewer;
+    struct attempt *other;
+    uint64_t sent_ms;
+    char server[ADDRESS_HOST_SIZE + 16];
 };
 
 struct renewer {
@@ -35,9 +46,10 @@ struct renewer {
     /* The thread's. */
     struct client *client;
     struct endpoints *servers;
-    struct request_slot first, second; /* the second hedges a slow first, to another server */
-    struct lease lease;
-    uint64_t session;
+    /* While no server responds they take turns, so that a request leaves every T/20. */
+    struct attempt attempts[2];
+    struct lease_holder *holder; /* NULL before the start and after the leave */
+    uint64_t session, lease_ms;
     int socket;
     uv_async_t instructed;
     /* The owner's. */
@@ -49,6 +61,9 @@ struct renewer {
     GMutex mutex; /* never held across a blocking call */
     struct instruction instruction;
     struct result result;
+    struct lease_view view;
+    bool view_changed;
+    atomic_bool leaving;
     struct pulse pulse; /* of the owner's loop */
 };
 
@@ -65,13 +80,30 @@ static void result_clear(struct result *result)
 static void notify_owner(struct renewer *renewer, struct result result)
 {
     result.session = renewer->session;
-    result.lease = renewer->lease;
     g_mutex_lock(&renewer->mutex);
     struct result previous = renewer->result;
     renewer->result = result;
     g_mutex_unlock(&renewer->mutex);
     result_clear(&previous);
     uv_async_send(&renewer->notified);
+}
+
+static void on_lease_changed(const struct lease_view *view, void *data)
+{
+    struct renewer *renewer = data;
+    g_mutex_lock(&renewer->mutex);
+    renewer->view = *view;
+    renewer->view_changed = true;
+    g_mutex_unlock(&renewer->mutex);
+    uv_async_send(&renewer->notified);
+}
+
+struct lease_view renewer_view(struct renewer *renewer)
+{
+    g_mutex_lock(&renewer->mutex);
+    struct lease_view view = renewer->view;
+    g_mutex_unlock(&renewer->mutex);
+    return view;
 }
 
 static void on_notified(uv_async_t *async)
@@ -81,11 +113,14 @@ static void on_notified(uv_async_t *async)
     g_mutex_lock(&renewer->mutex);
     struct result result = renewer->result;
     renewer->result = (struct result){.session = 0};
+    struct lease lease = renewer->view.lease;
+    bool lease_changed = renewer->view_changed;
+    renewer->view_changed = false;
     pulse_pong(&renewer->pulse);
     g_mutex_unlock(&renewer->mutex);
+    if (!renewer->closed && lease_changed) hooks->lease(&lease, hooks->data);
     if (!renewer->closed && result.session != 0 && result.session == renewer->begun) {
-        if (result.grant != NULL)
-            hooks->granted(&result.lease, result.grant, result.server, hooks->data);
+        if (result.grant != NULL) hooks->granted(result.grant, result.server, hooks->data);
         if (result.failed != NULL) hooks->failed(result.server, result.failed, hooks->data);
         if (result.refused) hooks->refused(hooks->data);
     }
@@ -96,71 +131,67 @@ static void on_notified(uv_async_t *async)
 
 static void stop(struct renewer *renewer)
 {
-    request_slot_cancel(&renewer->first);
-    request_slot_cancel(&renewer->second);
-    renewer->lease.sent_ms = renewer->lease.second_ms = 0;
+    request_slot_cancel(&renewer->attempts[0].slot);
+    request_slot_cancel(&renewer->attempts[1].slot);
 }
 
-static void apply_grant(struct renewer *renewer, const struct request_slot *slot,
-                        Brood__LeaseGrant *grant)
+/* The lease, for its timeouts. */
+static struct lease timing_of(const struct renewer *renewer)
 {
+    const struct lease *lease = lease_holder_lease(renewer->holder);
+    return lease->lease_ms != 0 ? *lease : (struct lease){.lease_ms = renewer->lease_ms};
+}
+
+static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, const char *server)
+{
+    struct renewer *renewer = attempt->renewer;
+    const struct lease *lease = lease_holder_lease(renewer->holder);
     uint64_t now_ms = clock_boot_ms();
-    uint64_t lease_ms = (uint64_t)grant->lease_ms, budget_ms = (uint64_t)grant->kill_budget_ms;
-    if (slot->is_hedge) {
-        endpoints_failed(renewer->servers); /* the second is quicker, so it is the current one */
-        lease_second_granted(&renewer->lease, now_ms, lease_ms, budget_ms);
-    } else {
-        lease_granted(&renewer->lease, now_ms, lease_ms, budget_ms);
-    }
-    lease_keep_phase(&renewer->lease, hash_pair(renewer->node, ""));
+    uint64_t next_ms = lease_renew_at_ms(lease, hash_pair(renewer->node, ""));
+    trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(lease->end_ms - now_ms));
+    stop(renewer);
+    endpoints_select(renewer->servers, server);
     endpoints_succeeded(renewer->servers);
-    trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(renewer->lease.end_ms - now_ms));
-    request_slot_cancel(&renewer->second);
-    request_slot_cancel(&renewer->first);
-    warden_send_lease(renewer->socket, renewer->lease.end_ms, renewer->lease.lease_ms);
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
-    char *server = g_strdup(endpoints_current(renewer->servers));
+    char *current = g_strdup(endpoints_current(renewer->servers));
     endpoints_follow(renewer->servers, grant->leader); /* forwarding would triple the cost */
-    /* The leader's address may be silent. Try it early, so that the hedged request is on time. */
-    if (!g_str_equal(server, endpoints_current(renewer->servers)))
-        renewer->lease.renew_at_ms -=
-            MIN(renewer->lease.renew_at_ms, lease_try_ms(&renewer->lease) / 2);
-    notify_owner(renewer, (struct result){.grant = grant, .server = server});
+    /* The leader's address may be silent. Try it early, so that the next request is on time. */
+    if (!g_str_equal(current, endpoints_current(renewer->servers)))
+        next_ms -= MIN(next_ms, lease_timeout_ms(lease) / 2);
+    if (grant->terms != NULL) next_ms = now_ms + ACKNOWLEDGE_MS;
+    deadline_set(&attempt->slot.next, next_ms);
+    notify_owner(renewer, (struct result){.grant = grant, .server = current});
 }
 
-/* No retry is scheduled while the other request is still in flight. */
-static void handle_failure(struct renewer *renewer, const struct request_slot *slot,
-                           const struct call_response *response)
+static void handle_failure(struct attempt *attempt, const struct call_response *response)
 {
-    uint64_t wait_ms = 0;
-    if (!slot->is_hedge) {
-        char *server = g_strdup(endpoints_current(renewer->servers));
-        wait_ms = endpoints_failed(renewer->servers);
-        notify_owner(renewer, (struct result){.failed = request_slot_describe_error(response),
-                                              .server = server});
-        if (renewer->second.call == NULL) request_slot_cancel(&renewer->second);
-    }
-    if (renewer->first.call != NULL || renewer->second.call != NULL) return;
+    struct renewer *renewer = attempt->renewer;
+    const struct attempt *other = attempt->other;
+    struct lease timing = timing_of(renewer);
     trace_note(TRACE_LEASE, "not renewed status=%u", response->status);
-    lease_failed(&renewer->lease, clock_boot_ms(), wait_ms);
+    notify_owner(renewer, (struct result){.failed = request_slot_describe_error(response),
+                                          .server = g_strdup(response->server)});
+    /* The other request has gone to the next server already, and has set this one's timer. */
+    if (other->slot.call != NULL && other->sent_ms >= attempt->sent_ms) return;
+    request_slot_schedule(&attempt->slot,
+                          lease_retry_ms(&timing, endpoints_failed(renewer->servers)));
 }
 
-static void on_renewed(struct request_slot *slot, struct call_response *response)
+static void on_response(struct request_slot *slot, struct call_response *response)
 {
-    struct renewer *renewer = slot->owner;
-    const Brood__LeaseGrant *grant = response->message;
-    if (grant != NULL && grant->lease_ms > 0) {
-        apply_grant(renewer, slot, g_steal_pointer(&response->message));
+    struct attempt *attempt = slot->owner;
+    struct renewer *renewer = attempt->renewer;
+    if (response->message != NULL &&
+        lease_holder_apply_grant(renewer->holder, response->message, attempt->sent_ms)) {
+        handle_grant(attempt, g_steal_pointer(&response->message), response->server);
     } else if (response->status == 409) {
         trace_note(TRACE_LEASE, "refused");
         stop(renewer);
         notify_owner(renewer, (struct result){.refused = true});
         renewer->session = 0;
     } else {
-        handle_failure(renewer, slot, response);
+        handle_failure(attempt, response);
     }
-    if (renewer->session != 0)
-        deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
 }
 
 /* Pings the main loop, and reports how long it has been stalled. */
@@ -177,47 +208,44 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     if (has_stopped && !waits_any_uninterruptible()) warden_send_hanging(renewer->socket);
 }
 
-static void send_renewal(struct request_slot *slot)
+static void send_renewal(void *data)
 {
-    struct renewer *renewer = slot->owner;
+    struct request_slot *slot = data;
+    struct attempt *attempt = slot->owner;
+    struct renewer *renewer = attempt->renewer;
+    struct lease timing = timing_of(renewer);
+    uint64_t timeout_ms = lease_timeout_ms(&timing), now_ms = clock_boot_ms();
+    if (slot->call != NULL) {
+        notify_owner(renewer, (struct result){.failed = g_strdup("the request timed out"),
+                                              .server = g_strdup(attempt->server)});
+    }
+    request_slot_cancel(slot);
+    /* The other request has had no response within half of its timeout. */
+    if (attempt->other->slot.call != NULL && attempt->other->sent_ms >= attempt->sent_ms)
+        endpoints_failed(renewer->servers);
+
     Brood__LeaseRequest request = BROOD__LEASE_REQUEST__INIT;
+    Brood__WitnessReport report;
     char waits_for[WAITS_TEXT_SIZE];
-    request.has_session = TRUE;
-    request.session = renewer->session;
+    MESSAGE_SET(&request, session, renewer->session);
     add_pulse(renewer, &request);
     request.waited_ms = (int64_t)waits_longest(waits_for);
     request.has_waited_ms = request.waited_ms >= REPORTED_STALL_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
-    request_slot_send(slot, "POST", "/lease", &request.base, lease_try_ms(&renewer->lease));
-}
-
-static void send_first(void *data)
-{
-    struct request_slot *slot = data;
-    struct renewer *renewer = slot->owner;
-    lease_sent(&renewer->lease, clock_boot_ms());
-    deadline_set(&renewer->second.next, lease_second_at_ms(&renewer->lease));
-    send_renewal(slot);
-}
-
-/* The first request has had no response within half of its timeout. */
-static void send_second(void *data)
-{
-    struct request_slot *slot = data;
-    struct renewer *renewer = slot->owner;
-    if (renewer->first.call == NULL ||
-        g_str_equal(endpoints_second(renewer->servers), endpoints_current(renewer->servers)))
-        return;
-    lease_second_sent(&renewer->lease, clock_boot_ms());
-    send_renewal(slot);
+    lease_holder_fill_request(renewer->holder, &request, &report);
+    attempt->sent_ms = now_ms;
+    g_strlcpy(attempt->server, endpoints_current(renewer->servers), sizeof attempt->server);
+    deadline_set(&attempt->other->slot.next, now_ms + timeout_ms / 2);
+    request_slot_send(slot, "POST", "/lease", &request.base, timeout_ms);
 }
 
 /* ---------------------------------------------------------- instructions */
 
 static void close_parts(struct renewer *renewer)
 {
-    request_slot_close(&renewer->first);
-    request_slot_close(&renewer->second);
+    request_slot_close(&renewer->attempts[0].slot);
+    request_slot_close(&renewer->attempts[1].slot);
+    lease_holder_close(g_steal_pointer(&renewer->holder));
     client_close(g_steal_pointer(&renewer->client), NULL, NULL);
     uv_close((uv_handle_t *)&renewer->instructed, NULL);
 }
@@ -234,18 +262,23 @@ static void on_instruction(uv_async_t *async)
                          g_strv_length(instruction.servers));
         g_strfreev(instruction.servers);
     }
-    if (instruction.close) {
-        close_parts(renewer);
+    if (instruction.start != NULL)
+        renewer->holder = lease_holder_open(loop_thread_loop(renewer->thread), instruction.start);
+    g_free(instruction.start);
+    if (renewer->leaving) {
+        stop(renewer);
+        lease_holder_give_up(g_steal_pointer(&renewer->holder));
     } else if (instruction.given) {
         stop(renewer);
         renewer->session = instruction.session;
-        renewer->lease = instruction.lease;
-        if (instruction.session != 0)
-            deadline_set(&renewer->first.next, lease_renew_at_ms(&renewer->lease));
+        renewer->lease_ms = instruction.lease_ms;
+        lease_holder_new_session(renewer->holder);
+        if (instruction.session != 0) request_slot_schedule(&renewer->attempts[0].slot, 0);
     }
+    if (instruction.close) close_parts(renewer);
 }
 
-static void send_instruction(struct renewer *renewer, uint64_t session, const struct lease *lease)
+static void send_instruction(struct renewer *renewer, uint64_t session, uint64_t lease_ms)
 {
     renewer->begun = session;
     if (session != 0) uv_ref((uv_handle_t *)&renewer->notified);
@@ -253,20 +286,44 @@ static void send_instruction(struct renewer *renewer, uint64_t session, const st
     g_mutex_lock(&renewer->mutex);
     renewer->instruction.given = true;
     renewer->instruction.session = session;
-    if (lease != NULL) renewer->instruction.lease = *lease;
+    renewer->instruction.lease_ms = lease_ms;
     g_mutex_unlock(&renewer->mutex);
     uv_async_send(&renewer->instructed);
 }
 
-void renewer_begin(struct renewer *renewer, uint64_t session, const struct lease *lease)
+void renewer_start(struct renewer *renewer, const struct warden_lease *inherited,
+                   struct witness_socket *socket)
+{
+    const struct lease_holder_options options = {.node = renewer->node,
+                                                 .warden = renewer->socket,
+                                                 .socket = socket,
+                                                 .inherited = *inherited,
+                                                 .leaving = &renewer->leaving,
+                                                 .changed = on_lease_changed,
+                                                 .data = renewer};
+    const struct lease_view view = {.lease = lease_of_message(inherited), .message = *inherited};
+    g_mutex_lock(&renewer->mutex);
+    renewer->view = view;
+    renewer->instruction.start = g_memdup2(&options, sizeof options);
+    g_mutex_unlock(&renewer->mutex);
+    uv_async_send(&renewer->instructed);
+}
+
+void renewer_begin(struct renewer *renewer, uint64_t session, uint64_t lease_ms)
 {
     g_assert(session != 0 && !renewer->closed);
-    send_instruction(renewer, session, lease);
+    send_instruction(renewer, session, lease_ms);
 }
 
 void renewer_stop(struct renewer *renewer)
 {
-    send_instruction(renewer, 0, NULL);
+    send_instruction(renewer, 0, 0);
+}
+
+void renewer_leave(struct renewer *renewer)
+{
+    renewer->leaving = true;
+    renewer_stop(renewer);
 }
 
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count)
@@ -284,18 +341,19 @@ void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t c
 
 /* ---------------------------------------------------------------- opening and closing */
 
-static void open_slot(struct renewer *renewer, struct request_slot *slot, bool second,
-                      void (*send)(void *slot))
+static void open_attempt(struct renewer *renewer, size_t i)
 {
-    *slot = (struct request_slot){.owner = renewer,
-                                  .client = renewer->client,
-                                  .node = renewer->node,
-                                  .endpoints = renewer->servers,
-                                  .is_hedge = second,
-                                  .response_type = &brood__lease_grant__descriptor,
-                                  .send = send,
-                                  .done = on_renewed};
-    request_slot_open(slot, loop_thread_loop(renewer->thread));
+    struct attempt *attempt = &renewer->attempts[i];
+    *attempt = (struct attempt){.slot = {.owner = attempt,
+                                         .client = renewer->client,
+                                         .node = renewer->node,
+                                         .endpoints = renewer->servers,
+                                         .response_type = &brood__lease_grant__descriptor,
+                                         .send = send_renewal,
+                                         .done = on_response},
+                                .renewer = renewer,
+                                .other = &renewer->attempts[1 - i]};
+    request_slot_open(&attempt->slot, loop_thread_loop(renewer->thread));
 }
 
 static void renewer_free(uv_handle_t *handle)
@@ -330,8 +388,8 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     renewer->socket = socket;
     renewer->hooks = *hooks;
     renewer->instructed.data = renewer->notified.data = renewer;
-    open_slot(renewer, &renewer->first, false, send_first);
-    open_slot(renewer, &renewer->second, true, send_second);
+    open_attempt(renewer, 0);
+    open_attempt(renewer, 1);
     uv_async_init(loop_thread_loop(thread), &renewer->instructed, on_instruction);
     uv_async_init(owner, &renewer->notified, on_notified);
     uv_unref((uv_handle_t *)&renewer->notified);

@@ -1,4 +1,4 @@
-/* renewer.h — renews the node's lease, and does nothing else.
+/* renewer.h — renews the node's lease with a leader, and runs its lease_holder.
  *
  * It has its own thread and its own socket to the warden, so the lease never waits for a disk, a
  * name service or a log. Its owner is the agent's main loop. While that is stalled, renewals go on
@@ -6,8 +6,7 @@
 #ifndef BROOD_AGENT_SESSION_RENEWER_H
 #define BROOD_AGENT_SESSION_RENEWER_H
 
-#include "agent/decide/lease.h"
-#include "model/brood.pb-c.h"
+#include "agent/session/lease_holder.h"
 #include "tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -15,12 +14,13 @@
 #include <stdint.h>
 #include <uv.h>
 
-/* Called in the owner's loop, about the session that was begun last. Arguments are borrowed. */
+/* Called in the owner's loop. Arguments are borrowed. */
 struct renewer_hooks {
     void *data;
-    /* `server` ("http://host:port") has extended the lease. The warden has been notified. */
-    void (*granted)(const struct lease *lease, const Brood__LeaseGrant *grant, const char *server,
-                    void *data);
+    /* A leader or the witnesses have extended the lease. */
+    void (*lease)(const struct lease *lease, void *data);
+    /* The others concern the session that was begun last. `server` is "http://host:port". */
+    void (*granted)(const Brood__LeaseGrant *grant, const char *server, void *data);
     void (*refused)(void *data); /* the session is over, and is no longer renewed */
     void (*failed)(const char *server, const char *why, void *data); /* it is tried again */
 };
@@ -33,9 +33,19 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
 /* Ends the thread; freed by the owner's loop. No hook is called any more. Accepts NULL. */
 void renewer_close(struct renewer *renewer);
 
-/* Renews for this session from now on, beginning at once. `lease` is what is known of it. */
-void renewer_begin(struct renewer *renewer, uint64_t session, const struct lease *lease);
+/* Continues the lease of the previous agent, if `inherited` has one, and from now on acts as a
+ * witness. Takes `socket` over; it may be NULL. Call it once, before renewer_begin. */
+void renewer_start(struct renewer *renewer, const struct warden_lease *inherited,
+                   struct witness_socket *socket);
+/* Renews for this session from now on, beginning at once. `lease_ms` sets the timeouts until the
+ * first grant. */
+void renewer_begin(struct renewer *renewer, uint64_t session, uint64_t lease_ms);
+/* Stops renewing. Witnesses may still extend the lease. */
 void renewer_stop(struct renewer *renewer);
+/* Gives the lease up for good. Once this returns, the node vouches for nobody. */
+void renewer_leave(struct renewer *renewer);
+/* The newest state of the lease, which the hook may not have reported yet. */
+struct lease_view renewer_view(struct renewer *renewer);
 /* Replaces the list of servers, as endpoints_update does. */
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count);
 

@@ -30,8 +30,7 @@ void request_slot_send(struct request_slot *slot, const char *method, const char
     g_autofree char *full_path = g_strconcat("/v1/agents/", slot->node, path, NULL);
     const struct call_request request = {
         .method = method,
-        .server =
-            slot->is_hedge ? endpoints_second(slot->endpoints) : endpoints_current(slot->endpoints),
+        .server = endpoints_current(slot->endpoints),
         .path = full_path,
         .headers = headers,
         .message = message,

@@ -13,7 +13,6 @@ struct request_slot {
     struct client *client;
     const char *node;
     struct endpoints *endpoints;
-    bool is_hedge; /* sends to endpoints_second instead of endpoints_current */
     const ProtobufCMessageDescriptor *response_type; /* as in call_request */
     void (*send)(void *slot);                        /* called when `next` expires */
     /* Called when `call` is NULL again; not for a cancelled request. */

@@ -30,6 +30,7 @@ struct session {
     struct session_hooks hooks;
     struct lease lease;
     struct renewer *renewer;
+    Brood__Witness *witness; /* this node's address and key; NULL: it cannot be a witness */
     struct request_slot registering, polling, reporting;
     struct deadline poll_begins; /* by when the response to a poll must begin */
     struct deadline renewals_begin, leave_limit;
@@ -318,7 +319,7 @@ void session_leave(struct session *session, uint64_t limit_ms)
     session->holding = session->leaving = true;
     /* No child needs the lease now. And once the leader has applied the leave it refuses renewals,
      * which would make us register again. */
-    renewer_stop(session->renewer);
+    renewer_leave(session->renewer);
     deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
     session_report(session, 0);
 }
@@ -334,15 +335,19 @@ static void try_again(struct session *session)
             request_slot_schedule(slots[i], 0);
 }
 
-static void on_granted(const struct lease *lease, const Brood__LeaseGrant *grant,
-                       const char *server, void *data)
+static void on_lease(const struct lease *lease, void *data)
 {
     struct session *session = data;
     session->lease = *lease;
+    session->hooks.lease(lease, session->hooks.data);
+}
+
+static void on_granted(const Brood__LeaseGrant *grant, const char *server, void *data)
+{
+    struct session *session = data;
     endpoints_select(session->servers, server);
     if (session->failure_logged_ms != 0) try_again(session);
     session->failure_logged_ms = 0;
-    session->hooks.lease(lease, session->hooks.data);
     session_update_servers(session, grant->servers, grant->n_servers);
     session_note_newest(session, grant->assignments_index);
 }
@@ -370,7 +375,7 @@ static void begin_renewals(void *data)
     bool waits =
         now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
     deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
-    if (!waits) renewer_begin(session->renewer, session->id, &session->lease);
+    if (!waits) renewer_begin(session->renewer, session->id, session->lease.lease_ms);
 }
 
 static void apply_registration(struct session *session, const Brood__AgentRegistered *registered)
@@ -384,8 +389,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     g_message("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
               registered->session, registered->n_adopt, registered->n_kill);
     session_update_servers(session, registered->servers, registered->n_servers);
-    lease_configure(&session->lease, clock_boot_ms(), (uint64_t)registered->lease_ms,
-                    (uint64_t)registered->kill_budget_ms);
+    if (session->lease.lease_ms == 0) session->lease.lease_ms = (uint64_t)registered->lease_ms;
     reports_clear(session->reports);
     session->hooks.registered(registered, session->hooks.data);
     renewer_set_servers(session->renewer, registered->servers, registered->n_servers);
@@ -425,6 +429,11 @@ static void send_registration(void *data)
     struct request_slot *slot = data;
     struct session *session = slot->owner;
     Brood__AgentRegistration *registration = session->hooks.describe(session->hooks.data);
+    struct lease_view view = renewer_view(session->renewer);
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
+    if (session->witness != NULL) registration->witness = message_copy(&session->witness->base);
+    if (note != NULL && registration->past != NULL)
+        registration->past->terms = g_steal_pointer(&note->terms);
     request_slot_send(slot, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS);
     message_free(registration);
 }
@@ -468,6 +477,7 @@ static void session_free(void *data)
     struct session *session = data;
     endpoints_free(session->servers);
     endpoints_free(session->poll_servers);
+    message_free(session->witness);
     g_free(session->known_servers);
     g_free(session->node);
     g_free(session);
@@ -479,7 +489,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
                              GError **error)
 {
     struct session *session = g_new0(struct session, 1);
-    const struct renewer_hooks renewer_hooks = {session, on_granted, on_refused, on_renewal_failed};
+    const struct renewer_hooks renewer_hooks = {session, on_lease, on_granted, on_refused,
+                                                on_renewal_failed};
     session->loop = loop;
     session->node = g_strdup(node);
     session->reports = reports;
@@ -512,11 +523,31 @@ fail:
     return NULL;
 }
 
-void session_start(struct session *session, const struct lease *lease)
+void session_start(struct session *session, const struct warden_lease *inherited,
+                   const char *listen, const char *advertise)
 {
     g_assert(session->id == 0);
-    session->lease = *lease;
+    g_autoptr(GError) error = NULL;
+    struct fault fault;
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(inherited);
+    struct witness_socket *socket = witness_socket_open(listen, advertise, note, &error);
+    if (socket == NULL) {
+        g_warning(
+            "this node cannot reach witnesses, and will stop its children in an outage of the "
+            "servers: %s",
+            error->message);
+    } else if (witness_check(witness_socket_identity(socket), "", &fault)) {
+        session->witness = message_copy(&witness_socket_identity(socket)->base);
+        session->witness->name = g_strdup(session->node);
+    }
+    session->lease = lease_of_message(inherited);
+    renewer_start(session->renewer, inherited, socket);
     request_slot_schedule(&session->registering, 0);
+}
+
+struct lease_view session_lease_view(const struct session *session)
+{
+    return renewer_view(session->renewer);
 }
 
 uint64_t session_id(const struct session *session)

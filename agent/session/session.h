@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_SESSION_SESSION_H
 #define BROOD_AGENT_SESSION_SESSION_H
 
-#include "agent/decide/lease.h"
 #include "agent/decide/reports.h"
+#include "agent/session/lease_holder.h"
 #include "model/brood.pb-c.h"
 #include "tls/watch.h"
 #include <glib.h>
@@ -19,7 +19,7 @@ struct session_hooks {
     Brood__AgentRegistration *(*describe)(void *data);
     /* Registered: kill what belongs elsewhere, and put all statuses into the reports again. */
     void (*registered)(const Brood__AgentRegistered *registered, void *data);
-    void (*lease)(const struct lease *lease, void *data); /* extended; the warden knows */
+    void (*lease)(const struct lease *lease, void *data); /* extended or replaced */
     void (*assignments)(const Brood__Assignments *assignments, bool whole, void *data);
     void (*ended_known)(const Brood__ChildStatus *status,
                         void *data);             /* an end has been reported */
@@ -45,8 +45,12 @@ char **session_urls(const struct session *session, const char *path);
 void session_close(struct session *session);
 
 /* Starts the session: registers until a server accepts, and again whenever the session is over.
- * `lease` is what is known of an earlier one. */
-void session_start(struct session *session, const struct lease *lease);
+ * `inherited` is the lease of the previous agent, or all zero. `listen` and `advertise` are as for
+ * witness_socket_open. */
+void session_start(struct session *session, const struct warden_lease *inherited,
+                   const char *listen, const char *advertise);
+/* The lease at this moment. */
+struct lease_view session_lease_view(const struct session *session);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);

@@ -253,11 +253,10 @@ static bool save_text(struct store *store, const char *name, const char *text, G
     return submit(store, (struct write){WRITE_FILE, path, text, .size = strlen(text)}, error);
 }
 
-bool store_save_lease(struct store *store, const struct store_lease *lease, GError **error)
+bool store_save_lease(struct store *store, const struct warden_lease *lease, GError **error)
 {
-    g_autofree char *text =
-        g_strdup_printf("%s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", store->identity.boot_id,
-                        lease->end_ms, lease->lease_ms, lease->kill_budget_ms);
+    g_autofree char *bytes = g_base64_encode((const guchar *)lease, sizeof *lease);
+    g_autofree char *text = g_strdup_printf("%s %s\n", store->identity.boot_id, bytes);
     return save_text(store, "lease", text, error);
 }
 
@@ -306,16 +305,15 @@ char *store_read_servers(const struct store *store, const char *given)
     return strcmp(text, given) == 0 ? g_strdup(end + 1) : NULL;
 }
 
-bool store_read_lease(struct store *store, struct store_lease *lease)
+bool store_take_lease(struct store *store, struct warden_lease *lease)
 {
     g_autofree char *path = g_build_filename(store->directory, "lease", NULL);
     g_autofree char *text = small_file_read(path, NULL);
-    char boot_id[64];
-    struct store_lease read;
-    if (text == NULL || sscanf(text, "%63s %" SCNu64 " %" SCNu64 " %" SCNu64, boot_id, &read.end_ms,
-                               &read.lease_ms, &read.kill_budget_ms) != 4)
-        return false;
-    if (strcmp(boot_id, store->identity.boot_id) != 0) return false;
-    *lease = read;
+    g_autofree char *boot = g_strconcat(store->identity.boot_id, " ", NULL);
+    if (text == NULL || unlink(path) != 0 || !g_str_has_prefix(text, boot)) return false;
+    gsize size = 0;
+    g_autofree guchar *bytes = g_base64_decode(text + strlen(boot), &size);
+    if (size != sizeof *lease) return false;
+    memcpy(lease, bytes, size);
     return true;
 }

@@ -12,6 +12,7 @@
 #include "agent/store/agent_identity.h"
 #include "model/auth/secret_sealing.h"
 #include "model/brood.pb-c.h"
+#include "warden/protocol.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -45,13 +46,11 @@ bool store_note_end(struct store *store, const Brood__ChildStatus *status, GErro
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error);
 
-/* The end of the lease, for a successor whose warden does not know it: after a warden's death. */
-struct store_lease {
-    uint64_t end_ms, lease_ms, kill_budget_ms;
-};
-bool store_save_lease(struct store *store, const struct store_lease *lease, GError **error);
-/* False when there is none, or it is of another boot. */
-bool store_read_lease(struct store *store, struct store_lease *lease);
+/* The lease, for a successor whose warden does not know it: after a warden's death. */
+bool store_save_lease(struct store *store, const struct warden_lease *lease, GError **error);
+/* Reads it and removes it, because it may be shortened later. Returns false if there is none, it is
+ * of another boot, or it cannot be removed. Works in the calling thread. */
+bool store_take_lease(struct store *store, struct warden_lease *lease);
 
 /* The cluster's latest servers, "host:port,host:port", since those on the command line, `given`,
  * may be gone. Reading returns a string for g_free, or NULL if none were saved with the same

@@ -1,4 +1,7 @@
 #include "controlplane/decide/leases.h"
+#include "base/message.h"
+#include "controlplane/decide/witness_reports.h"
+#include "model/lease_terms.h"
 #include <glib.h>
 
 #define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stalled */
@@ -6,16 +9,21 @@
 struct lease {
     char *node;
     uint64_t session, granted_ms;
-    uint64_t heard_ms; /* the last renewal that this leader saw, or 0 */
-    int64_t lease_ms;
-    bool over; /* leases_each has reported it */
+    uint64_t heard_ms;         /* the last renewal that this leader saw, or 0 */
+    uint64_t duration_ms;      /* from granted_ms */
+    uint64_t applied_version;  /* of the terms, as the node has reported it; 0: none */
+    uint32_t unreachable;      /* slots of that version */
+    struct quiet_period quiet; /* any node may become a witness */
+    bool over;                 /* leases_each has reported it */
     struct agent_stall stall;
 };
 
 struct leases {
     GPtrArray *items; /* owns them */
     GHashTable *by_node;
-    int64_t lease_ms, kill_budget_ms;
+    Brood__LeaseTerms *terms; /* NULL until leases_configure */
+    bool settling;
+    uint64_t gone_ms[WITNESS_SLOTS]; /* since when the witness is known to be gone; 0: it is not */
     uint64_t ticked_ms;
     uint64_t first_silence_ms; /* no lease turns silent before */
 };
@@ -40,19 +48,56 @@ void leases_free(struct leases *leases)
     if (leases == NULL) return;
     g_hash_table_unref(leases->by_node);
     g_ptr_array_unref(leases->items);
+    message_free(leases->terms);
     g_free(leases);
 }
 
-void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budget_ms)
+/* A witness that stays gone keeps its time, even if it changes slots. */
+static void replace_terms(struct leases *leases, const Brood__LeaseTerms *terms)
 {
-    leases->lease_ms = lease_ms;
-    leases->kill_budget_ms = MAX(leases->kill_budget_ms, kill_budget_ms);
+    uint64_t gone_ms[WITNESS_SLOTS] = {0};
+    for (unsigned slot = 0; leases->terms != NULL && slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        for (unsigned old = 0; witness != NULL && old < WITNESS_SLOTS; old++) {
+            const Brood__Witness *before = lease_terms_witness(leases->terms, old);
+            if (before != NULL && g_str_equal(before->name, witness->name))
+                gone_ms[slot] = leases->gone_ms[old];
+        }
+    }
+    memcpy(leases->gone_ms, gone_ms, sizeof gone_ms);
+    message_free(leases->terms);
+    leases->terms = message_copy(&terms->base);
+}
+
+static uint64_t longest_grant_ms(const struct leases *leases)
+{
+    return (uint64_t)(leases->terms->longest->lease_ms + leases->terms->longest->maintenance_ms);
+}
+
+void leases_configure(struct leases *leases, const struct state *state, uint64_t now_ms)
+{
+    const Brood__LeaseTerms *terms = state_lease_terms(state);
+    leases->settling = state_era(state).settling;
+    if (leases->terms == NULL || leases->terms->version != terms->version) {
+        replace_terms(leases, terms);
+        /* An agent has reported terms of the lost history, whose leases may be longer. */
+        for (guint i = 0; leases->settling && i < leases->items->len; i++) {
+            struct lease *lease = g_ptr_array_index(leases->items, i);
+            lease->duration_ms = MAX(lease->duration_ms, longest_grant_ms(leases));
+        }
+    }
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        if (witness == NULL || !state_witness_is_gone(state, witness)) leases->gone_ms[slot] = 0;
+        else if (leases->gone_ms[slot] == 0) leases->gone_ms[slot] = now_ms;
+    }
 }
 
 void leases_clear(struct leases *leases)
 {
     g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
+    g_clear_pointer(&leases->terms, message_free);
     leases->ticked_ms = leases->first_silence_ms = 0;
 }
 
@@ -61,13 +106,21 @@ static struct lease *find(const struct leases *leases, const char *node)
     return g_hash_table_lookup(leases->by_node, node);
 }
 
-/* By then two renewals, a fifth apart each, have not come. */
-static uint64_t silence_ms(const struct lease *lease)
+/* Before the node can have begun to stop its children, so that none is shown as running then. */
+static uint64_t silence_ms(const struct leases *leases, const struct lease *lease)
 {
-    return lease->granted_ms + (uint64_t)(lease->lease_ms * 3 / 5);
+    return lease->granted_ms +
+           (uint64_t)(lease_terms_duration_ms(leases->terms) - leases->terms->lease_ms / 2);
 }
 
-void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
+static bool is_acknowledged(const struct leases *leases, const struct lease *lease)
+{
+    return lease->applied_version != 0 && lease->applied_version == leases->terms->version;
+}
+
+/* A shorter lease than the one before does not shorten what the node already holds. */
+static struct lease *extend(struct leases *leases, const char *node, uint64_t session,
+                            uint64_t now_ms, uint64_t duration_ms)
 {
     struct lease *lease = find(leases, node);
     if (lease == NULL) {
@@ -76,34 +129,86 @@ void leases_grant(struct leases *leases, const char *node, uint64_t session, uin
         g_ptr_array_add(leases->items, lease);
         g_hash_table_insert(leases->by_node, lease->node, lease);
     }
-    /* A shorter lease than the one before does not shorten what the agent already holds. */
-    uint64_t old_end = lease->granted_ms + (uint64_t)lease->lease_ms;
     if (lease->session != session) {
-        lease->heard_ms = 0;
+        lease->heard_ms = lease->applied_version = 0;
         lease->stall = (struct agent_stall){.stalled_ms = 0};
     }
     lease->session = session;
     lease->over = false;
+    lease->duration_ms = MAX(lease->granted_ms + lease->duration_ms, now_ms + duration_ms) - now_ms;
     lease->granted_ms = now_ms;
-    lease->lease_ms = leases->lease_ms;
-    if (old_end > now_ms + (uint64_t)lease->lease_ms) lease->lease_ms = (int64_t)(old_end - now_ms);
-    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
+    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
+    return lease;
 }
 
-bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
+void leases_assume(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    const struct lease *lease = find(leases, node);
-    if (lease != NULL && lease->session == session && lease->over) return false;
-    leases_grant(leases, node, session, now_ms);
-    find(leases, node)->heard_ms = now_ms;
-    return true;
+    extend(leases, node, session, now_ms, longest_grant_ms(leases));
 }
 
-void leases_note_stall(struct leases *leases, const char *node, uint64_t session,
-                       const struct agent_stall *stall)
+void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    struct lease *lease = find(leases, node);
-    if (lease != NULL && lease->session == session) lease->stall = *stall;
+    extend(leases, node, session, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
+}
+
+struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseRequest *request)
+{
+    struct lease_renewal renewal = {
+        .session = request->session,
+        .terms_version = request->terms_version,
+        .terms_applied = request->terms_applied,
+        .unreachable = request->unreachable,
+        .stall = {.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms},
+    };
+    if (request->witness != NULL) renewal.witness = *request->witness;
+    g_strlcpy(renewal.node, node, sizeof renewal.node);
+    g_strlcpy(renewal.stall.waits_for, request->waits_for != NULL ? request->waits_for : "",
+              sizeof renewal.stall.waits_for);
+    return renewal;
+}
+
+static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t wall_ms)
+{
+    if (wall_ms >= terms->maintenance_until) return 0;
+    return MIN(terms->maintenance_until - wall_ms, (uint64_t)terms->maintenance_ms);
+}
+
+/* Requests may overtake each other, so older information never replaces newer. */
+static void note_renewal(struct lease *lease, const struct lease_renewal *renewal, uint64_t term,
+                         uint64_t now_ms)
+{
+    lease->heard_ms = now_ms;
+    lease->stall = renewal->stall;
+    if (renewal->witness.term != term) return;
+    struct quiet_period quiet = quiet_period_of(&renewal->witness, now_ms);
+    if (quiet.to_ms >= lease->quiet.to_ms) lease->quiet = quiet;
+}
+
+Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewal *renewal,
+                                uint64_t term, uint64_t now_ms, uint64_t wall_ms)
+{
+    const Brood__LeaseTerms *terms = leases->terms;
+    struct lease *lease = find(leases, renewal->node);
+    if (lease != NULL && lease->session == renewal->session && lease->over) return NULL;
+    uint64_t duration_ms =
+        (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, wall_ms);
+    lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
+    note_renewal(lease, renewal, term, now_ms);
+    bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
+    if (has_terms && renewal->terms_applied) {
+        lease->applied_version = terms->version;
+        lease->unreachable = renewal->unreachable;
+        /* New terms replace the node's lease, so it holds no longer one. During maintenance it may,
+         * from a leader with another time of day. */
+        if (terms->maintenance_ms == 0) lease->duration_ms = duration_ms;
+    }
+
+    Brood__LeaseGrant *grant = message_new(&brood__lease_grant__descriptor);
+    MESSAGE_SET(grant, duration_ms, (int64_t)duration_ms);
+    MESSAGE_SET(grant, term, term);
+    MESSAGE_SET(grant, stamp_ms, now_ms);
+    if (!has_terms) grant->terms = message_copy(&terms->base);
+    return grant;
 }
 
 const struct agent_stall *leases_stall(const struct leases *leases, const char *node,
@@ -139,14 +244,15 @@ void leases_forget(struct leases *leases, const char *node)
     if (g_hash_table_remove(leases->by_node, node)) g_ptr_array_remove_fast(leases->items, lease);
 }
 
-uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms)
+/* How long after the start of a lease the node's processes may still run. */
+static uint64_t over_ms(const struct leases *leases, uint64_t duration_ms)
 {
-    return (uint64_t)(lease_ms + lease_ms / 50 + kill_budget_ms);
+    return clock_drift_max_ms(duration_ms) + (uint64_t)leases->terms->kill_budget_ms;
 }
 
 static uint64_t end_ms(const struct leases *leases, const struct lease *lease)
 {
-    return lease->granted_ms + lease_over_ms(lease->lease_ms, leases->kill_budget_ms);
+    return lease->granted_ms + over_ms(leases, lease->duration_ms);
 }
 
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session)
@@ -155,9 +261,74 @@ uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t s
     return lease != NULL && lease->session == session ? end_ms(leases, lease) : 0;
 }
 
-static bool is_silent(const struct lease *lease, uint64_t now_ms)
+static bool is_silent(const struct leases *leases, const struct lease *lease, uint64_t now_ms)
 {
-    return now_ms >= silence_ms(lease);
+    return now_ms >= silence_ms(leases, lease);
+}
+
+/* Whether the witnesses of the set that begins at `first_slot` prove that the lease had a gap. */
+static bool set_proves_gap(const struct leases *leases, unsigned first_slot,
+                           const struct lease *lease, uint64_t now_ms)
+{
+    const Brood__LeaseTerms *terms = leases->terms;
+    struct quiet_period periods[LIMIT_WITNESSES] = {{0}};
+    unsigned size = 0;
+    for (; size < LIMIT_WITNESSES; size++) {
+        const Brood__Witness *witness = lease_terms_witness(terms, first_slot + size);
+        if (witness == NULL) break;
+        const struct lease *reporter = find(leases, witness->name);
+        uint64_t gone_ms = leases->gone_ms[first_slot + size];
+        if (gone_ms != 0) periods[size] = (struct quiet_period){gone_ms, now_ms};
+        else if (reporter != NULL) periods[size] = reporter->quiet;
+    }
+    int64_t vouched_ms =
+        is_acknowledged(leases, lease) ? lease_terms_duration_ms(terms) : terms->longest->lease_ms;
+    return quiet_periods_prove_gap(periods, size,
+                                   lease->granted_ms + clock_drift_max_ms(lease->duration_ms),
+                                   over_ms(leases, (uint64_t)vouched_ms));
+}
+
+static bool may_be_vouched(const struct leases *leases, const struct lease *lease, uint64_t now_ms)
+{
+    const Brood__LeaseTerms *terms = leases->terms;
+    if (now_ms >= lease->granted_ms + over_ms(leases, (uint64_t)terms->longest->max_outage_ms))
+        return false;
+    bool current = set_proves_gap(leases, 0, lease, now_ms);
+    if (terms->next_witnesses == NULL) return !current;
+    bool next = set_proves_gap(leases, LIMIT_WITNESSES, lease, now_ms);
+    /* After a recovery it is not known whether the change of witnesses was completed. */
+    if (leases->settling) return !current || !next;
+    /* Every node needs the current set, and one that knows of the change needs both. */
+    return !current && !(next && is_acknowledged(leases, lease));
+}
+
+static enum lease_state state_of(const struct leases *leases, const struct lease *lease,
+                                 uint64_t now_ms)
+{
+    if (lease->over) return LEASE_OVER;
+    if (now_ms >= end_ms(leases, lease))
+        return may_be_vouched(leases, lease, now_ms) ? LEASE_UNCONFIRMED : LEASE_OVER;
+    return is_silent(leases, lease, now_ms) ? LEASE_SILENT : LEASE_RUNS;
+}
+
+bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,
+                   struct lease_status *status)
+{
+    const struct lease *lease = find(leases, node);
+    if (lease == NULL || lease->session != session) return false;
+    *status = (struct lease_status){.state = state_of(leases, lease, now_ms),
+                                    .acknowledged = is_acknowledged(leases, lease),
+                                    .unreachable = lease->unreachable};
+    return true;
+}
+
+bool leases_all_acknowledged(const struct leases *leases)
+{
+    for (guint i = 0; i < leases->items->len; i++) {
+        const struct lease *lease = g_ptr_array_index(leases->items, i);
+        if (!lease->over && !is_acknowledged(leases, lease)) return false;
+    }
+    return true;
 }
 
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
@@ -165,7 +336,7 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
 {
     const struct lease *lease = find(leases, node);
     if (lease == NULL || lease->session != session) return false;
-    if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
+    if (lease->heard_ms == 0) return !is_silent(leases, lease, now_ms);
     return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;
 }
 
@@ -185,14 +356,9 @@ void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, vo
     leases->first_silence_ms = UINT64_MAX;
     for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
-        enum lease_state state = LEASE_RUNS;
-        if (now_ms >= end_ms(leases, lease)) {
-            state = LEASE_OVER;
-            lease->over = true;
-        } else if (is_silent(lease, now_ms)) {
-            state = LEASE_SILENT;
-        }
-        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
+        enum lease_state state = state_of(leases, lease, now_ms);
+        lease->over = state == LEASE_OVER;
+        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
         visit(lease->node, lease->session, state, data);
     }
 }
@@ -224,15 +390,17 @@ bool brake_tick(struct brake *brake, uint64_t now_ms, const struct brake_count *
 
 /* ---- the era watch */
 
-bool era_watch_tick(struct era_watch *watch, const struct state *state, uint64_t now_ms)
+bool era_watch_tick(struct era_watch *watch, const struct state *state, const struct leases *leases,
+                    uint64_t now_ms)
 {
     struct era era = state_era(state);
-    struct cluster_settings settings = state_settings(state);
     if (!era.settling) {
         *watch = (struct era_watch){.number = 0};
         return false;
     }
     if (watch->number != era.number)
         *watch = (struct era_watch){.number = era.number, .since_ms = now_ms};
-    return now_ms >= watch->since_ms + lease_over_ms(settings.lease_ms, settings.kill_budget_ms);
+    const struct lease unknown = {.granted_ms = watch->since_ms,
+                                  .duration_ms = longest_grant_ms(leases)};
+    return state_of(leases, &unknown, now_ms) == LEASE_OVER;
 }

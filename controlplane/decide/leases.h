@@ -4,7 +4,8 @@
  * The leader's side of the arithmetic (T = lease, ρ = 1 %, K = kill budget): an agent counts its
  * lease from when it sent the renewal, the leader from when it granted it, which is later; so once
  * T(1+2ρ)+K has passed here, the agent's own T has passed there, even with clocks whose rates
- * differ by 1 % each, and its cgroups are empty. */
+ * differ by 1 % each, and its cgroups are empty. Witnesses may have extended the lease, so it is
+ * over only when enough of them have also reported that they did not (witness_reports.h). */
 #ifndef BROOD_CONTROLPLANE_DECIDE_LEASES_H
 #define BROOD_CONTROLPLANE_DECIDE_LEASES_H
 
@@ -13,25 +14,21 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* How long after a grant the leader must assume that the node's processes may still run. */
-uint64_t lease_over_ms(int64_t lease_ms, int64_t kill_budget_ms);
-
 struct leases;
 struct leases *leases_new(void);
 void leases_free(struct leases *leases);
 
-/* The cluster's settings; what has been granted keeps the longer of the old and the new
- * duration. */
-void leases_configure(struct leases *leases, int64_t lease_ms, int64_t kill_budget_ms);
+/* Takes the lease terms from the state, and notes which witnesses are gone. Call it before any of
+ * the functions below whenever the state may have changed. O(1). */
+void leases_configure(struct leases *leases, const struct state *state, uint64_t now_ms);
 
 /* Forgets everything: for a server that has just been elected, before it adds the nodes that may
  * hold a lease. */
 void leases_clear(struct leases *leases);
-/* A node's session was granted a lease at `now_ms` (or may have been, by the former leader). */
+/* Another leader may have granted the longest possible lease to this session at `now_ms`. */
+void leases_assume(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
+/* The session has registered at `now_ms`, which counts as a grant. */
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
-/* The same for a renewal. Fails once leases_each has reported the lease as over: the leader acts on
- * that, so the lease must not revive. The node has to register again. */
-bool leases_renew(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
 void leases_forget(struct leases *leases, const char *node);
 
 /* What an agent reported with its last renewal. A hanging agent still renews its lease. */
@@ -40,8 +37,26 @@ struct agent_stall {
     int64_t waited_ms;  /* how long it has waited for `waits_for`, or 0 */
     char waits_for[128];
 };
-void leases_note_stall(struct leases *leases, const char *node, uint64_t session,
-                       const struct agent_stall *stall);
+
+/* A LeaseRequest as a plain value. */
+struct lease_renewal {
+    char node[64];
+    uint64_t session;
+    uint64_t terms_version;
+    bool terms_applied;
+    uint32_t unreachable;
+    Brood__WitnessReport witness; /* `term` is 0 if the request has none */
+    struct agent_stall stall;
+};
+struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseRequest *request);
+
+/* Grants a renewal, as the leader of Raft's `term`. `wall_ms` is the time of day, and only decides
+ * how much of a maintenance window is left. Returns the grant without `assignments_index` and the
+ * addresses, for message_free. Returns NULL once leases_each has reported the lease as over: the
+ * leader acts on that, so the lease must not revive, and the node has to register again. */
+Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewal *renewal,
+                                uint64_t term, uint64_t now_ms, uint64_t wall_ms);
+
 /* NULL if there is no stall, or the session is unknown. Borrowed until the lease changes. */
 const struct agent_stall *leases_stall(const struct leases *leases, const char *node,
                                        uint64_t session);
@@ -51,7 +66,7 @@ char *agent_stall_describe(const struct agent_stall *stall);
 /* Has this leader heard the session's agent itself? Before that it knows nothing of its stalls. */
 bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session);
 
-/* When the session's lease is over for the leader; 0 if unknown. */
+/* When the last grant has expired, including all margins; 0 if the session is unknown. */
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
 
 /* Whether the agent may have renewed within the last `within_ms`. A new leader that has seen no
@@ -59,7 +74,23 @@ uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t s
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
                            int64_t within_ms, uint64_t now_ms);
 
-enum lease_state { LEASE_RUNS, LEASE_SILENT, LEASE_OVER };
+enum lease_state {
+    LEASE_RUNS,
+    LEASE_SILENT,      /* no renewal for T/2; the node may begin to stop its children */
+    LEASE_UNCONFIRMED, /* the grant has expired, but witnesses may have extended it */
+    LEASE_OVER,
+};
+struct lease_status {
+    enum lease_state state;
+    bool acknowledged;    /* the node has applied the current terms */
+    uint32_t unreachable; /* if so: a bit for each slot whose witness it cannot reach */
+};
+/* False if the session is unknown. Changes nothing. */
+bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,
+                   struct lease_status *status);
+/* Whether every node that may hold a lease has applied the current terms. O(nodes). */
+bool leases_all_acknowledged(const struct leases *leases);
+
 typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_state state,
                               void *data);
 /* Call on every tick of the loop, even when leases_each cannot be called. After a gap between ticks
@@ -76,8 +107,8 @@ bool leases_all_run(const struct leases *leases, uint64_t now_ms);
  * A failed switch or an isolated leader looks like the death of many nodes, and their children
  * would all be started on the rest. So when more than half of the nodes, and at least three, are
  * lost within one lease, nothing moves for a minute. A node that returns in time keeps its
- * children. Silent nodes count too: leases of nodes that vanish together end up to a fifth of a
- * lease apart, and the first must already be held. The brake is not replicated; a new leader waits
+ * children. Silent nodes count too: leases of nodes that vanish together end up to one renewal
+ * apart, and the first must already be held. The brake is not replicated; a new leader waits
  * out every lease again and reaches the same decision. */
 
 #define BRAKE_MS 60000
@@ -98,7 +129,7 @@ struct brake_count {
 bool brake_tick(struct brake *brake, uint64_t now_ms, const struct brake_count *count);
 
 /* ---- The era watch decides when an era that has begun with an older copy (raft_fsm/era.h) is
- * settled: once this leader has led for longer than any lease that was granted before. */
+ * settled: once every lease that was granted before this leader knew of the era is over. */
 
 struct era_watch {
     uint64_t number;   /* the era that settles; 0: none does */
@@ -106,6 +137,7 @@ struct era_watch {
 };
 
 /* Call on each tick; a new leader starts with a zeroed watch. True: propose SettleEra. */
-bool era_watch_tick(struct era_watch *watch, const struct state *state, uint64_t now_ms);
+bool era_watch_tick(struct era_watch *watch, const struct state *state, const struct leases *leases,
+                    uint64_t now_ms);
 
 #endif

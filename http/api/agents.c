@@ -8,6 +8,7 @@
 #include "http/response.h"
 #include "model/auth/secret_sealing.h"
 #include "model/json/json.h"
+#include "model/lease_terms.h"
 #include "model/limits.h"
 #include "model/message_check.h"
 #include "model/spec/constraint.h"
@@ -81,6 +82,8 @@ static bool check_registration(const Brood__AgentRegistration *registration, str
     if (registration->http_key != NULL && strlen(registration->http_key) != KEY_DIGEST_SIZE)
         return fault_set(fault, FAULT_INVALID, "/http_key",
                          "'http_key' must be a SHA-256 in base64");
+    if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
+        return false;
     return weight_check(registration->weight, fault) &&
            labels_check(registration->labels, registration->n_labels, "/labels", fault);
 }
@@ -110,22 +113,12 @@ void agents_register(struct request *request)
 
 static void lease_done(struct request *request, struct operation *operation)
 {
-    Brood__LeaseGrant response = BROOD__LEASE_GRANT__INIT;
-
     if (operation->result.fault.code != FAULT_NONE) {
         response_fault(request, &operation->result.fault);
         return;
     }
-    g_auto(GStrv) servers =
-        state_server_addresses(shared_state_read(request->thread->plane->state));
-    shared_state_done(request->thread->plane->state);
-    response.has_lease_ms = response.has_kill_budget_ms = response.has_assignments_index = true;
-    response.lease_ms = operation->lease_ms;
-    response.kill_budget_ms = operation->kill_budget_ms;
-    response.assignments_index = operation->assignments_index;
+    Brood__LeaseGrant response = *operation->result.grant;
     response.leader = (char *)http_thread_status(request->thread)->leader_http;
-    response.servers = servers;
-    response.n_servers = g_strv_length(servers);
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 

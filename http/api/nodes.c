@@ -89,8 +89,9 @@ void nodes_get(struct request *request)
 
 static void change_done(struct request *request, struct apply_result *result)
 {
-    (void)result;
-    if (request->method == HTTP_DELETE) response_empty(request, MHD_HTTP_NO_CONTENT);
+    /* After a recovery, a witness can be confirmed dead that the state has no record of. */
+    if (request->method == HTTP_DELETE || result->node == NULL)
+        response_empty(request, MHD_HTTP_NO_CONTENT);
     else nodes_get(request);
 }
 

@@ -310,4 +310,19 @@ bool check_condition(const Brood__Condition *condition, uint64_t modify_index, s
 bool command_merge_secrets(const struct state *state, const Brood__Command *command,
                            Brood__Command **merged, struct fault *fault);
 
+/* ---- lease_settings.c */
+
+/* The part of PutCluster that concerns leases. */
+bool lease_settings_check(const struct state *state, const Brood__PutCluster *command,
+                          struct fault *fault);
+void lease_settings_apply(struct state *state, const Brood__PutCluster *command);
+/* While an era settles: takes the terms that an agent reports if they are newer than the state's,
+ * because nodes that have not registered may be vouching for each other under them. */
+void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *registration);
+/* Whether the era is settling and `node` is a witness. The state may have no record of it. */
+bool lease_terms_await_witness(const struct state *state, const char *node);
+/* Sets or clears Witness.confirmed_dead while an era settles; the second clears it for all. */
+void lease_terms_mark_dead(struct state *state, const char *node, bool dead);
+void lease_terms_forget_deaths(struct state *state);
+
 #endif

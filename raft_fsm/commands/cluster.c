@@ -166,6 +166,7 @@ void apply_remove_server(struct state *state, const Brood__RemoveServer *command
 bool check_put_cluster(const struct state *state, const Brood__PutCluster *command,
                        struct apply_result *result)
 {
+    if (!lease_settings_check(state, command, &result->fault)) return false;
     if (!command->has_format || command->format == state->format) return true;
     if (command->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
@@ -193,10 +194,9 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
         state->format = command->format;
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "format", -1, -1, NULL);
     }
+    lease_settings_apply(state, command);
     if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
         string_set(&state->cluster_id, command->cluster_id);
-    if (command->has_lease_ms) state->lease_ms = command->lease_ms;
-    if (command->has_kill_budget_ms) state->kill_budget_ms = command->kill_budget_ms;
     if (command->has_rebalance && command->rebalance != state->rebalance) {
         state->rebalance = command->rebalance;
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "rebalance", -1, -1, NULL);

@@ -1,5 +1,6 @@
 /* era.c — begins and settles an era, and compares what nodes run with a recovered state. See
  * era.h. */
+#include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/rollout.h"
@@ -55,6 +56,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     state->era.settling = true;
     state->forgotten_revision = state->revision; /* keys that were used since are not known */
     g_tree_remove_all(state->strays);
+    lease_terms_forget_deaths(state);
     note_era(state, "era_begun", "the state was recovered from an older copy");
     if (command->server != NULL) keep_only_server(state, command->server);
     g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
@@ -71,6 +73,9 @@ void apply_settle_era(struct state *state, const Brood__SettleEra *command,
 {
     if (!state->era.settling || command->number != state->era.number) return;
     state->era.settling = false;
+    lease_terms_forget_deaths(state);
+    /* The lost history may have used any lower version for other terms. */
+    MESSAGE_SET(state->terms, version, state->revision);
     note_era(state, "era_settled", "what ran before is known, or over");
     result->changed = true;
 }

@@ -202,7 +202,11 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
      * about the lost history once after each recovery. */
     bool distrusted = old != NULL && caller_has_credentials(state);
     bool trusts_past = !distrusted || awaited;
-    if (trusts_past) era_raise_revision(state, command->registration);
+    if (trusts_past) {
+        era_raise_revision(state, command->registration);
+        lease_terms_adopt(state, command->registration);
+    }
+    lease_terms_mark_dead(state, command->name, false);
     result->revision = state->revision;
     bool rebooted =
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
@@ -243,6 +247,10 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
 {
     const struct node_record *node = state_node(state, command->name);
     if (node == NULL) {
+        /* It has joined after the copy from which the state was recovered. */
+        if (command->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD &&
+            lease_terms_await_witness(state, command->name))
+            return true;
         return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no node '%s'",
                          command->name);
     }
@@ -300,14 +308,19 @@ static void node_set_state(struct state *state, struct node_record *next, Brood_
     node_settle_children(state, next->name, newly_lost);
 }
 
-/* This overrides the lease and the policy `hold`, so the event records who confirmed it. */
-static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadRequest *confirmed,
-                              struct node_record *next)
+/* A confirmation overrides the lease and the policy `hold`, so its event records who gave it. */
+static char *describe_confirmation(const Brood__ConfirmDeadRequest *confirmed)
 {
     const char *by = confirmed != NULL && confirmed->by != NULL ? confirmed->by : "an operator";
     const char *how = confirmed != NULL && confirmed->reason != NULL ? confirmed->reason : "";
-    g_autofree char *reason = g_strdup_printf("%s has confirmed that it is dead%s%s", by,
-                                              how[0] != '\0' ? ": " : "", how);
+    return g_strdup_printf("%s has confirmed that it is dead%s%s", by, how[0] != '\0' ? ": " : "",
+                           how);
+}
+
+static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadRequest *confirmed,
+                              struct node_record *next)
+{
+    g_autofree char *reason = describe_confirmation(confirmed);
     g_autofree char *name = g_strdup(next->name);
     next->session = state->revision; /* ends the old session */
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, reason);
@@ -357,9 +370,17 @@ static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kin
 void apply_node_change(struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
 {
-    if (!check_node_change(state, command, result) || has_no_effect(result->node, command->kind))
-        return;
+    if (!check_node_change(state, command, result)) return;
+    if (result->node != NULL && has_no_effect(result->node, command->kind)) return;
     result->changed = true;
+    if (command->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD)
+        lease_terms_mark_dead(state, command->name, true);
+    if (result->node == NULL) { /* a witness that only the lease terms know */
+        g_autofree char *reason = describe_confirmation(command->confirmed);
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "confirmed_dead", command->name,
+                        BROOD__NODE_STATE__NODE_LOST, -1, reason);
+        return;
+    }
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
         overlaps_end(state, command->name, NULL, 0);
         state_end_strays(state, command->name);

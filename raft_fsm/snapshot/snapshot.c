@@ -139,6 +139,10 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
     header->cluster_id = g_strdup(state->cluster_id);
     MESSAGE_SET(header, lease_ms, state->lease_ms);
     MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
+    MESSAGE_SET(header, max_outage_ms, state->max_outage_ms);
+    MESSAGE_SET(header, maintenance_ms, state->maintenance_ms);
+    MESSAGE_SET(header, maintenance_until, state->maintenance_until);
+    header->terms = message_copy(&state->terms->base);
     MESSAGE_SET(header, rebalance, state->rebalance);
     MESSAGE_SET(header, rebalance_index, state->rebalance_index);
     if (state->outage_ms != 0) MESSAGE_SET(header, outage_ms, state->outage_ms);
@@ -232,6 +236,7 @@ void snapshot_free(struct snapshot *snapshot)
         node_unref(g_array_index(snapshot->nodes, struct kept_node, i).record);
         g_ptr_array_unref(g_array_index(snapshot->nodes, struct kept_node, i).penalties);
     }
+    message_free(snapshot->header.terms);
     g_array_unref(snapshot->nodes);
     g_array_unref(snapshot->proposers);
     g_array_unref(snapshot->names);

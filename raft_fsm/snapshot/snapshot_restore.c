@@ -3,6 +3,7 @@
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
+#include "model/lease_terms.h"
 #include "model/spec/artifact.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"
@@ -47,6 +48,14 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
     state->lease_ms = header->lease_ms;
     state->kill_budget_ms = header->kill_budget_ms;
+    state->max_outage_ms = header->max_outage_ms;
+    state->maintenance_ms = header->maintenance_ms;
+    state->maintenance_until = header->maintenance_until;
+    if (header->terms == NULL) return too_old;
+    struct fault fault;
+    if (!lease_terms_check(header->terms, "", &fault)) return "its lease terms are invalid";
+    message_free(state->terms);
+    state->terms = message_copy(&header->terms->base);
     state->rebalance = header->rebalance;
     state->rebalance_index = header->rebalance_index;
     state->outage_ms = header->outage_ms;

@@ -1,0 +1,245 @@
+#include "agent/session/lease_holder.h"
+#include "agent/decide/vouches.h"
+#include "agent/warden_link.h"
+#include "base/clock.h"
+#include "base/deadline.h"
+#include "base/log/trace.h"
+#include "base/message.h"
+
+struct lease_holder {
+    struct lease_holder_options options;
+    struct lease lease;
+    Brood__LeaseTerms *terms; /* NULL: none yet */
+    bool terms_of_session;    /* they were received in this session */
+    unsigned terms_sent;      /* messages to the warden under these terms, up to 2 */
+    bool terms_applied;
+    /* From the last grant of this session. */
+    uint64_t leader_term, stamp_ms, stamp_received_ms;
+    struct vouches vouches;
+    uint64_t vouched_ms; /* when it last vouched for another node, or may have */
+    bool in_outage;      /* witnesses have made the last extension */
+    struct deadline timer;
+};
+
+/* ---------------------------------------------------------------- the warden */
+
+Brood__LeaseNote *lease_note_unpack(const struct warden_lease *message)
+{
+    struct fault fault;
+    if (message->note_size > sizeof message->note) return NULL;
+    message_autofree Brood__LeaseNote *note =
+        brood__lease_note__unpack(NULL, message->note_size, message->note);
+    if (note == NULL || note->terms == NULL || !lease_terms_check(note->terms, "", &fault))
+        return NULL;
+    return g_steal_pointer(&note);
+}
+
+struct lease lease_of_message(const struct warden_lease *message)
+{
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(message);
+    struct lease lease = {0};
+    if (note == NULL) return lease;
+    lease_set_terms(&lease, note->terms);
+    lease.granted_ms = note->granted_ms;
+    lease.end_ms = message->end_ms;
+    return lease;
+}
+
+static struct warden_lease message_without_note(const struct lease *lease)
+{
+    return (struct warden_lease){.header = warden_header(WARDEN_LEASE, sizeof(struct warden_lease)),
+                                 .end_ms = lease->end_ms,
+                                 .lease_ms = lease->lease_ms};
+}
+
+static struct lease_view view_of(const struct lease_holder *holder)
+{
+    struct lease_view view = {
+        .lease = holder->lease,
+        .message = message_without_note(&holder->lease),
+        .unreachable = vouches_unreachable(&holder->vouches, holder->terms, clock_boot_ms())};
+    Brood__LeaseNote note = BROOD__LEASE_NOTE__INIT;
+    note.terms = holder->terms;
+    MESSAGE_SET(&note, granted_ms, holder->lease.granted_ms);
+    if (holder->options.socket != NULL) witness_socket_fill_note(holder->options.socket, &note);
+    /* lease_terms_check bounds the size of the terms. */
+    g_assert(brood__lease_note__get_packed_size(&note) <= sizeof view.message.note);
+    view.message.note_size = brood__lease_note__pack(&note, view.message.note);
+    return view;
+}
+
+/* New terms are sent twice. The warden handles one message at a time, so when it has read both, it
+ * has acted on the first. */
+static void publish(struct lease_holder *holder)
+{
+    struct lease_view view = view_of(holder);
+    do {
+        if (!warden_send_lease(holder->options.warden, &view.message)) break;
+        holder->terms_sent = MIN(holder->terms_sent + 1, 2);
+    } while (holder->terms_sent < 2);
+    holder->options.changed(&view, holder->options.data);
+}
+
+/* ---------------------------------------------------------------- witnesses */
+
+static const Brood__LeaseTerms *get_terms(void *data)
+{
+    const struct lease_holder *holder = data;
+    return holder->terms;
+}
+
+static bool on_vouch_request(void *data)
+{
+    struct lease_holder *holder = data;
+    uint64_t now_ms = clock_boot_ms();
+    if (*holder->options.leaving || !lease_may_vouch(&holder->lease, now_ms)) return false;
+    holder->vouched_ms = now_ms;
+    return true;
+}
+
+static void note_response(struct lease_holder *holder, unsigned slot, uint64_t sent_ms,
+                          bool vouched)
+{
+    uint64_t now_ms = clock_boot_ms();
+    vouches_note_response(&holder->vouches, slot, sent_ms, vouched);
+    if (!lease_vouched(&holder->lease, vouches_quorum_ms(&holder->vouches, holder->terms), now_ms))
+        return;
+    if (!holder->in_outage)
+        g_warning("no leader renews the lease; witnesses extend it, and children keep running");
+    holder->in_outage = true;
+    trace_note(TRACE_LEASE, "vouched left_ms=%lld", (long long)(holder->lease.end_ms - now_ms));
+    publish(holder);
+}
+
+static void send_request(struct lease_holder *holder, unsigned slot, bool is_probe, uint64_t now_ms)
+{
+    holder->vouches.slots[slot].sent_ms = now_ms;
+    if (g_str_equal(lease_terms_witness(holder->terms, slot)->name, holder->options.node)) {
+        /* Not recorded in vouched_ms: a node's own report never counts towards its loss. */
+        note_response(holder, slot, now_ms, !is_probe && lease_may_vouch(&holder->lease, now_ms));
+    } else if (holder->options.socket != NULL) {
+        const struct witness_packet request = {is_probe ? WITNESS_PROBE : WITNESS_REQUEST, slot,
+                                               now_ms};
+        witness_socket_send(holder->options.socket, &request);
+    }
+}
+
+/* Sends the requests that are due, and sets the timer. */
+static void tick(void *data)
+{
+    struct lease_holder *holder = data;
+    uint64_t now_ms = clock_boot_ms(), next_ms = UINT64_MAX;
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        if (lease_terms_witness(holder->terms, slot) == NULL) continue;
+        struct vouches_due due = vouches_next(&holder->vouches, slot, &holder->lease, now_ms);
+        if (due.at_ms <= now_ms) {
+            send_request(holder, slot, due.is_probe, now_ms);
+            due = vouches_next(&holder->vouches, slot, &holder->lease, now_ms);
+        }
+        next_ms = MIN(next_ms, due.at_ms);
+    }
+    deadline_set(&holder->timer, next_ms);
+}
+
+static void on_response(const struct witness_packet *response, void *data)
+{
+    note_response(data, response->slot, response->sent_ms, response->kind == WITNESS_VOUCHED);
+}
+
+/* ---------------------------------------------------------------- the leader */
+
+const struct lease *lease_holder_lease(const struct lease_holder *holder)
+{
+    return &holder->lease;
+}
+
+void lease_holder_new_session(struct lease_holder *holder)
+{
+    holder->terms_of_session = false;
+}
+
+void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest *request,
+                               Brood__WitnessReport *report)
+{
+    if (!holder->terms_of_session) return;
+    uint64_t now_ms = clock_boot_ms();
+    if (!holder->terms_applied)
+        holder->terms_applied =
+            holder->terms_sent == 2 && warden_has_read_lease(holder->options.warden);
+    MESSAGE_SET(request, terms_version, holder->terms->version);
+    MESSAGE_SET(request, terms_applied, holder->terms_applied);
+    request->unreachable = vouches_unreachable(&holder->vouches, holder->terms, now_ms);
+    request->has_unreachable = request->unreachable != 0;
+    brood__witness_report__init(report);
+    MESSAGE_SET(report, term, holder->leader_term);
+    MESSAGE_SET(report, stamp_ms, holder->stamp_ms);
+    MESSAGE_SET(report, since_stamp_ms, now_ms - holder->stamp_received_ms);
+    MESSAGE_SET(report, since_vouch_ms, now_ms - holder->vouched_ms);
+    request->witness = report;
+}
+
+static void set_terms(struct lease_holder *holder, const Brood__LeaseTerms *terms)
+{
+    vouches_change_terms(&holder->vouches, holder->terms, terms);
+    message_free(holder->terms);
+    holder->terms = message_copy(&terms->base);
+    holder->terms_sent = 0;
+    holder->terms_applied = false;
+    lease_set_terms(&holder->lease, terms);
+}
+
+bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGrant *grant,
+                              uint64_t sent_ms)
+{
+    struct fault fault;
+    bool has_terms = grant->terms != NULL ? lease_terms_check(grant->terms, "", &fault)
+                                          : holder->terms_of_session;
+    if (!has_terms || grant->duration_ms <= 0) return false;
+    if (grant->terms != NULL) set_terms(holder, grant->terms);
+    holder->terms_of_session = true;
+    holder->leader_term = grant->term;
+    holder->stamp_ms = grant->stamp_ms;
+    holder->stamp_received_ms = clock_boot_ms();
+    lease_granted(&holder->lease, sent_ms, (uint64_t)grant->duration_ms);
+    if (holder->in_outage) g_message("a leader renews the lease again");
+    holder->in_outage = false;
+    publish(holder);
+    tick(holder);
+    return true;
+}
+
+/* ---------------------------------------------------------------- opening and closing */
+
+struct lease_holder *lease_holder_open(uv_loop_t *loop, const struct lease_holder_options *options)
+{
+    struct lease_holder *holder = g_new0(struct lease_holder, 1);
+    holder->options = *options;
+    holder->vouched_ms = clock_boot_ms(); /* the previous agent may have vouched until now */
+    deadline_open(&holder->timer, loop, tick, holder);
+    const struct witness_socket_hooks hooks = {holder, get_terms, on_vouch_request, on_response};
+    if (options->socket != NULL) witness_socket_start(options->socket, loop, &hooks);
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(&options->inherited);
+    if (note == NULL) return holder;
+    set_terms(holder, note->terms);
+    holder->lease = lease_of_message(&options->inherited);
+    publish(holder);
+    tick(holder);
+    return holder;
+}
+
+void lease_holder_close(struct lease_holder *holder)
+{
+    if (holder == NULL) return;
+    witness_socket_close(holder->options.socket);
+    message_free(holder->terms);
+    deadline_close_and_free(&holder->timer);
+}
+
+void lease_holder_give_up(struct lease_holder *holder)
+{
+    if (holder != NULL && holder->terms != NULL) {
+        struct warden_lease message = message_without_note(&holder->lease);
+        warden_send_lease(holder->options.warden, &message);
+    }
+    lease_holder_close(holder);
+}

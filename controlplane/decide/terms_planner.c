@@ -1,0 +1,175 @@
+#include "controlplane/decide/terms_planner.h"
+#include "base/message.h"
+#include "model/lease_terms.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* ---------------------------------------------------------------- choosing witnesses */
+
+struct choice {
+    const struct node_record *nodes[LIMIT_WITNESSES];
+    size_t count;
+};
+
+static const char *zone_of(const struct node_record *node)
+{
+    for (size_t i = 0; i < node->registration->n_labels; i++) {
+        const Brood__StringEntry *label = node->registration->labels[i];
+        if (g_strcmp0(label->key, "zone") == 0) return label->value;
+    }
+    return NULL;
+}
+
+static bool is_member(const Brood__WitnessSet *set, const char *name)
+{
+    for (size_t i = 0; i < witness_set_size(set); i++)
+        if (strcmp(set->members[i]->name, name) == 0) return true;
+    return false;
+}
+
+#define NO_CANDIDATE UINT_MAX
+
+/* Lower is better. In order of importance: not draining, in a zone with few witnesses, and already
+ * a witness. */
+static unsigned rank_of(const struct node_record *node, const Brood__LeaseTerms *terms,
+                        const struct choice *choice)
+{
+    bool is_current = is_member(terms->witnesses, node->name);
+    bool is_next = is_member(terms->next_witnesses, node->name);
+    /* A silent witness stays until it is lost, so that a short interruption changes nothing. */
+    if (node->registration->witness == NULL || node_is_gone(node) ||
+        (node->state != BROOD__NODE_STATE__NODE_READY && !is_current && !is_next))
+        return NO_CANDIDATE;
+    unsigned in_zone = 0;
+    for (size_t i = 0; i < choice->count; i++) {
+        if (choice->nodes[i] == node) return NO_CANDIDATE;
+        in_zone += g_strcmp0(zone_of(choice->nodes[i]), zone_of(node)) == 0;
+    }
+    return node->draining * 100u + in_zone * 10 + !is_current * 2u + !is_next;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp((*(const struct node_record *const *)a)->name,
+                  (*(const struct node_record *const *)b)->name);
+}
+
+static struct choice choose_witnesses(const struct state *state)
+{
+    struct choice choice = {.count = 0};
+    while (state_settings(state).max_outage_ms > 0 && choice.count < LIMIT_WITNESSES) {
+        const struct node_record *best = NULL;
+        unsigned best_rank = NO_CANDIDATE;
+        for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+            unsigned rank = rank_of(at.node, state_lease_terms(state), &choice);
+            if (rank >= best_rank) continue;
+            best = at.node;
+            best_rank = rank;
+        }
+        if (best == NULL) break;
+        choice.nodes[choice.count++] = best;
+    }
+    qsort(choice.nodes, choice.count, sizeof choice.nodes[0], compare_names);
+    return choice;
+}
+
+static bool has_same_members(const Brood__WitnessSet *set, const struct choice *choice)
+{
+    for (size_t i = 0; i < choice->count; i++)
+        if (!is_member(set, choice->nodes[i]->name)) return false;
+    return witness_set_size(set) == choice->count;
+}
+
+static Brood__WitnessSet *witness_set_new(const struct choice *choice)
+{
+    Brood__WitnessSet *set = message_new(&brood__witness_set__descriptor);
+    set->members = g_new0(Brood__Witness *, choice->count + 1);
+    for (; set->n_members < choice->count; set->n_members++) {
+        set->members[set->n_members] = message_new(&brood__witness__descriptor);
+        set->members[set->n_members]->name = g_strdup(choice->nodes[set->n_members]->name);
+    }
+    return set;
+}
+
+/* A sole witness vouches for itself, so that nobody else can report on it if it dies. A node that
+ * is only alone because the others are still starting must not get into that position. */
+static bool must_wait(struct terms_planner *planner, const struct choice *choice,
+                      const Brood__LeaseTerms *terms, uint64_t now_ms)
+{
+    if (choice->count != 1 || has_same_members(terms->witnesses, choice)) {
+        planner->alone_since_ms = 0;
+        return false;
+    }
+    if (planner->alone_since_ms == 0) planner->alone_since_ms = now_ms;
+    return now_ms < planner->alone_since_ms + (uint64_t)terms->lease_ms / 2;
+}
+
+static void plan_witnesses(Brood__LeaseTerms *terms, const struct choice *choice, bool acknowledged)
+{
+    bool was_announced =
+        terms->next_witnesses != NULL && has_same_members(terms->next_witnesses, choice);
+    if (was_announced && acknowledged) {
+        message_free(terms->witnesses);
+        terms->witnesses = g_steal_pointer(&terms->next_witnesses);
+    } else if (!was_announced) {
+        g_clear_pointer(&terms->next_witnesses, message_free);
+        if (!has_same_members(terms->witnesses, choice))
+            terms->next_witnesses = witness_set_new(choice);
+    }
+}
+
+/* A witness has a new key, and perhaps a new port, after its warden was restarted. */
+static void update_addresses(Brood__LeaseTerms *terms, const struct state *state)
+{
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        Brood__Witness *witness = lease_terms_witness(terms, slot);
+        const struct node_record *node = witness != NULL ? state_node(state, witness->name) : NULL;
+        if (node == NULL || node->registration->witness == NULL) continue;
+        g_free(witness->address);
+        g_free(witness->key);
+        witness->address = g_strdup(node->registration->witness->address);
+        witness->key = g_strdup(node->registration->witness->key);
+    }
+}
+
+/* ---------------------------------------------------------------- durations */
+
+/* Reduces `longest` to the durations of the terms themselves. */
+static void forget_longer(Brood__LeaseTerms *terms)
+{
+    g_clear_pointer(&terms->longest, message_free);
+    lease_terms_raise_longest(terms);
+}
+
+static void plan_durations(Brood__LeaseTerms *terms, const struct state *state, uint64_t wall_ms)
+{
+    struct cluster_settings settings = state_settings(state);
+    bool maintenance = wall_ms < settings.maintenance_until;
+    MESSAGE_SET(terms, maintenance_ms, maintenance ? settings.maintenance_ms : 0);
+    MESSAGE_SET(terms, maintenance_until, maintenance ? settings.maintenance_until : 0);
+    state_fill_lease_terms(state, terms);
+}
+
+Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struct state *state,
+                                      const struct leases *leases, uint64_t now_ms,
+                                      uint64_t wall_ms)
+{
+    if (planner->idle || state_era(state).settling) return NULL;
+    const Brood__LeaseTerms *current = state_lease_terms(state);
+    message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
+    bool acknowledged = leases_all_acknowledged(leases);
+    struct choice choice = choose_witnesses(state);
+    bool waits = must_wait(planner, &choice, terms, now_ms);
+
+    if (acknowledged) forget_longer(terms);
+    plan_durations(terms, state, wall_ms);
+    if (!waits) plan_witnesses(terms, &choice, acknowledged);
+    update_addresses(terms, state);
+    if (terms->request_key == NULL || !message_equal(&terms->base, &current->base))
+        return g_steal_pointer(&terms);
+
+    forget_longer(terms);
+    planner->idle = !waits && terms->next_witnesses == NULL && terms->maintenance_ms == 0 &&
+                    message_equal(&terms->longest->base, &current->longest->base);
+    return NULL;
+}

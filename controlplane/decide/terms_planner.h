@@ -1,0 +1,26 @@
+/* terms_planner.h — moves the lease terms, one version at a time, towards the cluster's settings
+ * and the best set of witnesses. Pure; `now_ms` is CLOCK_BOOTTIME, `wall_ms` the time of day.
+ *
+ * A silent node may hold older terms, so a change has two steps, as in Raft's joint consensus
+ * (Ongaro 2014, section 4.3). The first adds to the terms: it names `next_witnesses` beside the
+ * current set, and keeps the former durations in `longest`. The second drops the old parts, once
+ * every node that may hold a lease has applied the first. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_TERMS_PLANNER_H
+#define BROOD_CONTROLPLANE_DECIDE_TERMS_PLANNER_H
+
+#include "controlplane/decide/leases.h"
+
+/* A plain value; a new leader starts with a zeroed one. */
+struct terms_planner {
+    bool idle; /* nothing is left to do. The caller clears it when a node or a setting changes */
+    uint64_t alone_since_ms; /* since when there has been a single candidate; 0: there is not */
+};
+
+/* The terms to propose with PutCluster, for message_free; NULL if none. The caller adds a
+ * `request_key` if they have none. `leases` must be configured with `state`. O(nodes) unless the
+ * planner is idle. */
+Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struct state *state,
+                                      const struct leases *leases, uint64_t now_ms,
+                                      uint64_t wall_ms);
+
+#endif

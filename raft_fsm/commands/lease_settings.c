@@ -1,0 +1,124 @@
+/* lease_settings.c — the cluster's lease settings, the maintenance window, and the lease terms that
+ * the leader derives from them (docs/outages.md). */
+#include "base/message.h"
+#include "model/lease_terms.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include <string.h>
+
+static bool check_range(bool is_set, int64_t value, int64_t low, int64_t high, const char *field,
+                        struct fault *fault)
+{
+    if (!is_set || (value >= low && value <= high)) return true;
+    return fault_set(fault, FAULT_INVALID, field,
+                     "'%s' must be between %" G_GINT64_FORMAT " and %" G_GINT64_FORMAT, field + 1,
+                     low, high);
+}
+
+bool lease_settings_check(const struct state *state, const Brood__PutCluster *command,
+                          struct fault *fault)
+{
+    if (!check_range(command->has_lease_ms, command->lease_ms, LIMIT_LEASE_MIN_MS,
+                     LIMIT_LEASE_MAX_MS, "/lease_ms", fault) ||
+        !check_range(command->has_kill_budget_ms, command->kill_budget_ms, 0, LIMIT_LEASE_MAX_MS,
+                     "/kill_budget_ms", fault) ||
+        !check_range(command->has_max_outage_ms, command->max_outage_ms, 0, LIMIT_OUTAGE_MAX_MS,
+                     "/max_outage_ms", fault) ||
+        !check_range(command->has_maintenance_ms, command->maintenance_ms, 0, LIMIT_MAINTENANCE_MS,
+                     "/maintenance_ms", fault))
+        return false;
+    if (command->terms == NULL) return true;
+    if (command->terms->version != state->terms->version || state->era.settling)
+        return fault_set(fault, FAULT_CONFLICT, "/terms", "the lease terms have changed meanwhile");
+    return lease_terms_check(command->terms, "/terms", fault);
+}
+
+static void add_event(struct state *state, const char *type, const char *name, const char *reason)
+{
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, reason);
+}
+
+static void set_duration(struct state *state, int64_t *setting, int64_t value, const char *name)
+{
+    /* The settings with which the first leader names the cluster are not a change. */
+    if (value != *setting && state->cluster_id[0] != '\0') {
+        g_autofree char *reason = g_strdup_printf(
+            "changed from %" G_GINT64_FORMAT " to %" G_GINT64_FORMAT, *setting, value);
+        add_event(state, "settings", name, reason);
+    }
+    *setting = value;
+}
+
+static void set_maintenance(struct state *state, int64_t maintenance_ms)
+{
+    if (maintenance_ms == 0 && state->maintenance_ms == 0) return;
+    state->maintenance_ms = maintenance_ms;
+    state->maintenance_until = maintenance_ms > 0 ? state->at_ms + (uint64_t)maintenance_ms : 0;
+    g_autofree char *reason = maintenance_ms > 0 ? g_strdup_printf("on for %" G_GINT64_FORMAT " s",
+                                                                   (maintenance_ms + 999) / 1000)
+                                                 : g_strdup("off");
+    add_event(state, "settings", "maintenance", reason);
+}
+
+static void store_terms(struct state *state, const Brood__LeaseTerms *terms)
+{
+    message_free(state->terms);
+    state->terms = message_copy(&terms->base);
+}
+
+void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
+{
+    if (command->has_lease_ms) set_duration(state, &state->lease_ms, command->lease_ms, "lease_ms");
+    if (command->has_kill_budget_ms) state->kill_budget_ms = command->kill_budget_ms;
+    if (command->has_max_outage_ms)
+        set_duration(state, &state->max_outage_ms, command->max_outage_ms, "max_outage_ms");
+    if (command->has_maintenance_ms) set_maintenance(state, command->maintenance_ms);
+    if (command->terms != NULL) {
+        store_terms(state, command->terms);
+        MESSAGE_SET(state->terms, version, state->revision);
+        if (state->at_ms >= state->maintenance_until) set_maintenance(state, 0);
+    } else if (state->terms->version == 0 && state_node_count(state) == 0) {
+        /* No lease has been granted yet, so the defaults leave no trace. */
+        g_clear_pointer(&state->terms->longest, message_free);
+        state_fill_lease_terms(state, state->terms);
+    }
+}
+
+/* ---------------------------------------------------------------- while an era settles */
+
+void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *registration)
+{
+    const Brood__LeaseTerms *terms = registration->past != NULL ? registration->past->terms : NULL;
+    struct fault fault;
+    if (!state->era.settling || terms == NULL || terms->version <= state->terms->version ||
+        !lease_terms_check(terms, "", &fault))
+        return;
+    store_terms(state, terms);
+    lease_terms_forget_deaths(state);
+    state->cluster_index = state->revision;
+}
+
+void lease_terms_forget_deaths(struct state *state)
+{
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        Brood__Witness *witness = lease_terms_witness(state->terms, slot);
+        if (witness != NULL) witness->has_confirmed_dead = witness->confirmed_dead = false;
+    }
+}
+
+bool lease_terms_await_witness(const struct state *state, const char *node)
+{
+    for (unsigned slot = 0; state->era.settling && slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(state->terms, slot);
+        if (witness != NULL && strcmp(witness->name, node) == 0) return true;
+    }
+    return false;
+}
+
+void lease_terms_mark_dead(struct state *state, const char *node, bool dead)
+{
+    for (unsigned slot = 0; state->era.settling && slot < WITNESS_SLOTS; slot++) {
+        Brood__Witness *witness = lease_terms_witness(state->terms, slot);
+        if (witness != NULL && strcmp(witness->name, node) == 0)
+            witness->has_confirmed_dead = witness->confirmed_dead = dead;
+    }
+}
