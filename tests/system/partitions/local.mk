@@ -9,6 +9,9 @@ tests_system_partitions_clock_so_SOURCES = tests/system/partitions/clock.c
 tests_system_partitions_clock_so_CFLAGS = -std=gnu11 -fPIC $(WARNING_FLAGS)
 tests_system_partitions_clock_so_LDFLAGS = -shared
 
+noinst_PROGRAMS += tests/system/partitions/lease_holders
+tests_system_partitions_lease_holders_SOURCES = tests/system/partitions/lease_holders.c
+tests_system_partitions_lease_holders_LDADD = $(AGENT_LIBS)
 EXTRA_DIST += tests/system/partitions/run
 
 .PHONY: partitions
