@@ -121,7 +121,7 @@ export class ClusterView {
         !may('operate') || !(drained || node.state === 'ready' || node.state === 'silent');
     button.onclick = () => (drained ? this.#actions.undrain(node.name) : this.#actions.drain(node));
     const left = node.lease_remaining_ms;
-    const lease = this.#store.cluster?.lease_ms || 10000;
+    const lease = this.#store.cluster?.lease_ms || 7500;
     const share = Math.min(1, Math.max(0, left ?? 0) / lease);
     const fill = part(item, 'lease-fill');
     fill.style.width = `${Math.round(share * 100)}%`;
