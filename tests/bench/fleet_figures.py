@@ -9,9 +9,9 @@ import random
 import re
 import time
 
-from bench import cpu_ns, group, median, memory_kib, note, percentile, report
+from bench import cpu_ns, group, median, memory_kib, named_only, note, percentile, report
 from fleet import Fleet
-from harness import wait_until
+from harness import call, wait_until
 
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 100000))  # whole thousands
 SLEEP = ["/bin/sleep", "1000000"]
@@ -74,10 +74,16 @@ class Dashboard:
                 self.changed.remove(name)
 
 
+def default_lease_ms(bench):
+    """Of the build that is measured: `brood dev` has a shorter one."""
+    usage = call(os.path.join(bench.options.build, "brood"), "server", "--help")
+    return int(re.search(r"--lease-ms.*?default:\s+(\d+)", usage, re.S)[1])
+
+
 @contextlib.contextmanager
 def fleet_of(bench, nodes):
     with contextlib.ExitStack() as stack:
-        cluster = bench.cluster(agents=0, lease_ms=10000)
+        cluster = bench.cluster(agents=0, lease_ms=default_lease_ms(bench))
         stack.callback(cluster.stop)
         gc.disable()  # a collection would stop all agents at once
         stack.callback(gc.enable)
@@ -158,6 +164,15 @@ def report_errors(name, fleet):
     report(f"{name}_errors", len(fleet.errors) + len(fleet.ran_out), "requests")
     if fleet.errors:
         note(f"the first: {fleet.errors[0]}")
+
+
+@named_only
+def resting_fleet_figures(bench):
+    """1,000 nodes without children: what their renewals and polls cost the servers."""
+    with fleet_of(bench, 1000) as (cluster, fleet):
+        cluster.wait_settled()
+        report_rest("fleet_empty", cluster, 10)
+        report_errors("fleet_empty", fleet)
 
 
 @group

@@ -39,6 +39,19 @@ class Authority:
         return context
 
 
+def make_credentials(cluster):
+    """Gives `cluster` an authority, an admin's token, and what its clients need to use them."""
+    cluster.authority = Authority(cluster.brood, os.path.join(cluster.directory, "tls"))
+    cluster.token = secrets.token_hex(32)
+    cluster.token_file = os.path.join(cluster.authority.directory, "admin.token")
+    with open(
+        os.open(cluster.token_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii"
+    ) as file:
+        file.write(cluster.token + "\n")
+    cluster.context = cluster.authority.context()
+    cluster.environment = {"BROOD_CACERT": cluster.authority.ca, "BROOD_TOKEN": cluster.token}
+
+
 class ClosedCluster(Cluster):
     """Requests and `run` carry `token`, an admin's; `headers={"Authorization": None}` leaves it
     out. `environment` has the variables for other commands. Nothing restarts a program that
@@ -47,15 +60,7 @@ class ClosedCluster(Cluster):
     def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None):
         super().__init__(tools, directory, port, servers, agents)
         self.lease_ms = lease_ms or int(3000 * self.slow)
-        self.authority = Authority(self.brood, os.path.join(directory, "tls"))
-        self.token = secrets.token_hex(32)
-        self.token_file = os.path.join(self.authority.directory, "admin.token")
-        with open(
-            os.open(self.token_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii"
-        ) as file:
-            file.write(self.token + "\n")
-        self.context = self.authority.context()
-        self.environment = {"BROOD_CACERT": self.authority.ca, "BROOD_TOKEN": self.token}
+        make_credentials(self)
 
     def new_server(self, number):
         server = super().new_server(number)

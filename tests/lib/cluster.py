@@ -78,12 +78,17 @@ class Cluster:
         ]
 
     def start(self, seconds=30):
-        """Starts every program that does not run, and waits until the cluster is ready."""
+        """Starts every program that does not run, and waits until the cluster is ready. At the
+        first start that includes the choice of witnesses. A sole node becomes one only after half a
+        lease, so a scenario that depends on that calls `wait_settled` itself."""
+        first = not self.programs
         self.programs = self.programs or {program.name: program for program in self.new_programs()}
         for program in self.programs.values():
             if not program.alive():
                 program.start()
         self.wait_ready(seconds)
+        if first and self.agent_count > 1:
+            self.wait_settled(seconds)
 
     def ready(self):
         """Whether all servers serve and all nodes are ready. May raise what `wait_until` counts as
@@ -98,6 +103,22 @@ class Cluster:
 
     def wait_ready(self, seconds=30):
         wait_until("all servers and agents are ready", self.ready, seconds * self.slow, 0.05)
+
+    def wait_settled(self, seconds=30):
+        """Waits until the witnesses are chosen and all nodes have applied the lease terms. Older
+        builds have neither."""
+        wait_until(
+            "the lease terms are settled",
+            lambda: self.api("GET", "/v1/cluster", timeout=2).get("lease_settled", True),
+            seconds * self.slow,
+            0.05,
+        )
+
+    def disable_witnesses(self):
+        """From now on a node fences its children whenever it reaches no leader, and any silent
+        node is declared lost."""
+        self.api("PATCH", "/v1/cluster", {"max_outage_ms": 0})
+        self.wait_settled()
 
     def stop(self, signal_number=signal.SIGTERM):
         """Ends the agents, then the servers. Fails if any process is left behind."""

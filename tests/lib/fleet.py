@@ -1,6 +1,6 @@
 """Many agents in one thread, as the servers see them. Each follows agent/session/session.c and
 agent/session/renewer.c: it registers, renews its lease, polls for its assignments and reports them
-as running. No process is started."""
+as running. No process is started, and none of them is a witness or asks one."""
 
 import json
 import random
@@ -30,6 +30,7 @@ class Agent:
         self.renews_at = self.polls_at = self.reports_at = fleet.server_of(number)
         self.session = self.min_index = self.sequence = 0
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
+        self.poll_s, self.period, self.grant, self.terms_version = 5.0, 2.0, None, 0
         self.running, self.unreported, self.loop = {}, [], fleet.loop
 
     async def run(self, start_s):
@@ -65,7 +66,26 @@ class Agent:
         self.session = response["session"]
         self.min_index = response["index"]
         self.lease = response["lease_ms"] / 1000
-        self.granted = monotonic()
+        self.poll_s, self.period = self.lease / 2, self.lease / 5
+        self.granted, self.terms_version = monotonic(), 0
+
+    def lease_request(self):
+        if not self.terms_version:
+            return f'{{"session":{self.session}}}'
+        term, stamp_ms, received = self.grant
+        return (
+            f'{{"session":{self.session},"terms_version":{self.terms_version},"terms_applied":true,'
+            f'"witness":{{"term":{term},"stamp_ms":{stamp_ms},'
+            f'"since_stamp_ms":{int((monotonic() - received) * 1000)},"since_vouch_ms":1000000}}}}'
+        )
+
+    def apply_grant(self, grant):
+        """An older build, beside which a benchmark may run, sends no terms."""
+        if "duration_ms" in grant:
+            self.lease = grant["duration_ms"] / 1000
+            self.grant = grant["term"], grant["stamp_ms"], monotonic()
+        if terms := grant.get("terms"):
+            self.terms_version, self.period = terms["version"], terms["renew_ms"] / 1000
 
     async def renew(self):
         """A slow request is sent to the next server as well, and the first response counts."""
@@ -75,9 +95,7 @@ class Agent:
             (self.fleet.after(self.renews_at), self.lease / 10),
         ):
             calls.append(
-                self.renewer.send(
-                    server, "POST", self.path + "/lease", f'{{"session":{self.session}}}'
-                )
+                self.renewer.send(server, "POST", self.path + "/lease", self.lease_request())
             )
             if not calls[-1].response:
                 await self.loop.sleep(timeout)
@@ -91,7 +109,6 @@ class Agent:
 
     async def keep_lease(self):
         """Until the session is over."""
-        period = self.lease / 5
         while True:
             status, body, server, sent = await self.renew()
             if status == 409:
@@ -105,20 +122,22 @@ class Agent:
                 self.fleet.ran_out.add(self.name)
             self.granted = sent
             self.reports_at = server
-            self.renews_at = json.loads(body).get("leader") or server
-            sooner = (sent - self.phase * period) % period
-            await self.loop.sleep(sent + period - sooner - monotonic())
+            grant = json.loads(body)
+            self.apply_grant(grant)
+            self.renews_at = grant.get("leader") or server
+            sooner = (sent - self.phase * self.period) % self.period
+            await self.loop.sleep(sent + self.period - sooner - monotonic())
 
     async def poll(self, own_session):
         index = 0
         while self.session == own_session:
             requested = self.min_index
             path = (
-                f"{self.path}/assignments?index={index}&wait_ms={int(self.lease * 500)}&"
+                f"{self.path}/assignments?index={index}&wait_ms={int(self.poll_s * 1000)}&"
                 f"min_index={requested}"
             )
             status, _, body = await self.client.request(
-                self.polls_at, "GET", path, "", self.lease * 0.7
+                self.polls_at, "GET", path, "", self.poll_s * 1.4
             )
             shown, session = map(int, HEAD.match(body).groups()) if status == 200 else (0, 0)
             if requested <= shown < self.min_index:

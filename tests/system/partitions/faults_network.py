@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from harness import expect, expect_equal, process_alive, remark, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
 from handoffs import event_types, handoff_spec, handoff_records
 from machines import scenario
 from series import blip_s
@@ -231,7 +231,7 @@ def late_doubled_and_disordered_packets_move_nothing(cluster):
 
 @scenario()
 def all_cut_from_all_for_longer_than_a_lease_ends_everything_and_then_all_runs_again(cluster):
-    """Nobody can decide anything, so each node fences its own; nothing is lost."""
+    """No node reaches a leader or a witness, so each fences its own; nothing is lost."""
     cluster.witnesses(6)
     cluster.wires.cut("s1", "s2", "s3", "n1", "n2", "n3")
     wait_until(
@@ -272,7 +272,7 @@ def ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_a
     names = sorted(before)
     for name in names[:5]:
         cluster.api("PUT", f"/v1/groups/early/members/{name}", status=(201,))
-    # Agents need the servers, not each other.
+    # While they reach the servers, agents do not need each other.
     cluster.wires.sever([(a, b) for a in ("n1", "n2", "n3") for b in ("n1", "n2", "n3") if a != b])
     time.sleep(2 * cluster.lease_ms / 1000)
     expect_equal(pids(cluster), before, "pids and epochs while the agents do not reach each other")
@@ -427,3 +427,52 @@ def with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is_back
     remark(
         f"two of it lived until the wire was whole; the newer one has {handed[0][1]} of the older"
     )
+
+
+@scenario(short=True, lease_ms=3000)
+def a_node_that_misses_the_end_of_an_outage_is_fenced_and_replaced(cluster):
+    """It still reaches the witnesses, but they no longer vouch once they have a leader."""
+    cluster.witnesses(6, "stubborn")
+    before, names = pids(cluster), on(cluster.places(), "n1")
+    cluster.wires.separate(cluster.agents, cluster.servers)
+    assert_stays(
+        "all children run",
+        lambda: all(process_alive(pid) for pid, _ in before.values()),
+        1.5 * cluster.lease_ms / 1000,
+    )
+    cluster.wires.rules.clear()  # and replaced in one step
+    began = time.monotonic_ns()
+    cluster.wires.separate(["n1"], cluster.servers)
+    moved = cluster.await_moved(names, began, cluster.bound())
+    now = pids(cluster)
+    for name in before.keys() - names:
+        expect_equal(now[name], before[name], f"{name} on another node")
+    remark(f"{len(names)} names after {max(moved.values()):.2f} s")
+
+
+@scenario(short=True)
+def a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
+    def wait_at_risk(wanted):
+        def at_risk():
+            tolerance = cluster.api("GET", "/v1/cluster")["tolerance"]
+            return tolerance["survives_outage"], {
+                node["name"]: (node["cause"], node["witnesses"]) for node in tolerance["at_risk"]
+            }
+
+        wait_until(
+            f"the nodes at risk are {wanted}",
+            lambda: expect_equal(at_risk(), (not wanted, wanted), "tolerance") or True,
+            4 * cluster.lease_ms / 1000 + 10 * cluster.slow,
+            0.1,
+        )
+
+    cluster.witnesses(3)
+    before = pids(cluster)
+    wait_at_risk({})
+    cluster.wires.sever([("n1", "n2")], only="udp")
+    wait_at_risk({"n1": ("unreachable", ["n2"]), "n2": ("unreachable", ["n1"])})
+    status = cluster.run("status").stdout
+    expect("n1" in status and "UDP" in status, f"brood status does not report it: {status}")
+    cluster.wires.mend()
+    wait_at_risk({})
+    expect_equal(pids(cluster), before, "pids and epochs")

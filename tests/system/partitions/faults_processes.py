@@ -246,6 +246,7 @@ def servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witn
     """Far outside of what is promised: this shows that the census and the witness logs would see
     two at once."""
     cluster.witnesses(9, "stubborn")
+    time.sleep(cluster.bound())  # until then the other nodes cannot report a whole lease
     move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
     cluster.wires.mend()
     wait_until("the census sees two of one name", lambda: cluster.census.overlaps, 1)

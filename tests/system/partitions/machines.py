@@ -10,6 +10,8 @@ import subprocess
 import time
 
 import harness
+import programs
+from closed import make_credentials
 from cluster import Cluster
 from credentials import Credentials
 from harness import call, expect, process_alive, wait_until
@@ -111,24 +113,29 @@ class Wires:
             "chain forward {",
             "type filter hook forward priority 0; policy accept;",
         ]
-        for source, target, chance in self.rules:
+        for source, target, chance, only in self.rules:
             match = (f'iifname "{self._port(source)}" ' if source else "") + (
                 f'oifname "{self._port(target)}" ' if target else ""
             )
+            match += f"meta l4proto {only} " if only else ""
             lines.append(
                 match + (f"numgen random mod 100 < {chance} " if chance < 100 else "") + "drop"
             )
         call("nft", "-f", "-", input="\n".join(lines + ["}", "}", ""]))
 
-    def sever(self, pairs, chance=100):
+    def sever(self, pairs, chance=100, only=None):
         """Drops what goes from the first to the second of each pair (None: any), `chance` of 100
-        packets."""
-        self.rules += [(source, target, chance) for source, target in pairs]
+        packets. `only`: a protocol, such as "udp"."""
+        self.rules += [(source, target, chance, only) for source, target in pairs]
         self._apply()
 
     def cut(self, *machines):
         """Cuts these off from all other machines. The test itself still reaches them."""
         self.sever([pair for machine in machines for pair in ((machine, None), (None, machine))])
+
+    def separate(self, these, those):
+        """Cuts the two groups off from each other."""
+        self.sever([pair for a in these for b in those for pair in ((a, b), (b, a))])
 
     def mend(self):
         self.rules = []
@@ -174,6 +181,7 @@ class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine →
     variables of its programs.
     `sealed`: the servers use TLS, and each has files of its own (`credentials`).
+    `closed`: TLS and tokens on every port, as in closed.py.
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the
     folder `workspace`.
     """
@@ -189,6 +197,7 @@ class Machines(Cluster):
         preload=None,
         small_disk=None,
         sealed=False,
+        closed=False,
         private_disks=False,
         server_flags=(),
     ):
@@ -198,6 +207,9 @@ class Machines(Cluster):
         self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
         self.sealed, self.credentials = sealed, None
+        self.closed = closed
+        if closed:
+            make_credentials(self)
         self.front = 1  # the server that is asked when no other is named
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
         self.agents = [f"n{number}" for number in range(1, agents + 1)]
@@ -229,11 +241,20 @@ class Machines(Cluster):
     def address(self, server=1):
         return f"{self.host(f's{server}')}:{HTTP_PORT}"
 
+    def url(self, server=1):
+        return f"{'https' if self.closed else 'http'}://{self.address(server)}"
+
     def new_server(self, number):
         server = super().new_server(number)
+        if self.closed:
+            programs.CLOSED[server.http] = self
+            security = self.authority.flags("server", number, "--host", self.host(f"s{number}"))
+            security += ["--admin-token-file", self.token_file]
+        else:
+            security = self.credentials.flags(f"s{number}", tls=self.sealed)
         server.wrapper = self._enter(f"s{number}")
         server.flags = [
-            *self.credentials.flags(f"s{number}", tls=self.sealed),
+            *security,
             "--lease-ms",
             str(self.lease_ms),
             "--pid-file",
@@ -246,7 +267,7 @@ class Machines(Cluster):
         agent = super().new_agent(node)
         agent.wrapper = self._enter(node)
         agent.flags = [
-            "--insecure",
+            *(self.authority.flags("agent", node) if self.closed else ["--insecure"]),
             "--http",
             f"{self.host(node)}:{HTTP_PORT}",
             "--agent-pid-file",

@@ -109,16 +109,16 @@ def node_losses(cluster, options):
 
 # ------------------------------------------------------------ blips
 
-GRANT_S = 0.1  # from sending a renewal to its grant: barriers begin 50 ms apart
+GRANT_S = 0.1  # allowed from sending a renewal to its grant
 
 
 def blip_s(lease_s):
     """How long a cut of a node's wire is bridged for sure. The last grant that came through counts
-    from a send up to T/5 (and the time of a grant) before the cut; children are asked to end T/10 +
-    T/4 before the lease does; and once the wire is whole, the try under way has to time out (T/10),
-    the next waits T/50 (50 ms at least) after a vain round, and is granted:
-        T - T/10 - T/4 - T/5 - T/10 - max(T/50, 50 ms) - two grants"""
-    return lease_s * (1 - 0.1 - 0.25 - 0.2 - 0.1) - max(lease_s / 50, 0.05) - 2 * GRANT_S
+    from a send up to T/20 (and the time of a grant) before the cut; children are asked to end
+    T/10 + T/3 before the lease does; and once the wire is whole, the next attempt is sent within
+    T/20, and is granted:
+        T - T/10 - T/3 - T/20 - T/20 - two grants"""
+    return lease_s * (1 - 1 / 10 - 1 / 3 - 1 / 20 - 1 / 20) - 2 * GRANT_S
 
 
 def blips(cluster, options):
@@ -131,7 +131,7 @@ def blips(cluster, options):
     dice, length = random.Random(options.seed), blip_s(options.lease)
     cuts = [[node] for node in cluster.agents] + [cluster.agents]
     for number in range(options.count):
-        time.sleep(dice.uniform(0, options.lease / 5))  # any place between two renewals
+        time.sleep(dice.uniform(0, options.lease / 20))  # any place between two renewals
         cluster.wires.cut(*cuts[number % len(cuts)])
         time.sleep(length)
         cluster.wires.mend()

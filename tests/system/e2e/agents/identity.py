@@ -84,6 +84,7 @@ def an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gone(clu
 
 @scenario(servers=1, agents=4, lease_ms=2000, restart=False, timed=True, seconds=90)
 def when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(cluster):
+    cluster.disable_witnesses()  # three silent ones of four would hold the moves by themselves
     children = cluster.apply(
         [cluster.witness_spec("w", "beat=50", "fork", count=8)]
     ) and cluster.wait_all_running(8)

@@ -674,6 +674,7 @@ def a_chatty_status_is_told_now_and_then(cluster):
         20 * cluster.slow,
     )
     time.sleep(3)
+    cluster.wait_settled()
     first = cluster.get("/v1/children/chatty").index
     time.sleep(5)
     grown = cluster.get("/v1/children/chatty").index - first

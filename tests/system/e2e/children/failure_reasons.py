@@ -190,8 +190,9 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             expect_equal(child["last_exit"]["oom"], False, "oom of a crash")
     taken.close()
 
-    # All servers are silent for longer than the lease: the wardens fence, and the agents say so
-    # afterwards.
+    # All servers are silent for longer than the lease, and no witnesses extend it: the wardens
+    # fence, and the agents say so afterwards.
+    cluster.disable_witnesses()
     servers = [cluster.pid(f"server-{server}") for server in (1, 2, 3)]
     for pid in servers:
         os.kill(pid, signal.SIGSTOP)

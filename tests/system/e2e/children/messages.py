@@ -169,6 +169,7 @@ def what_cannot_be_delivered_says_why_at_once(cluster):
         len(call(cluster, "web", {"do": "large", "size": 65536})), 65534, "a reply of 64 KiB"
     )
     # None of it is in the log, and a name may be published to that is no group.
+    cluster.wait_settled()
     index = cluster.get("/v1/names/web").index
     call(cluster, "web", "hello")
     expect_equal(

@@ -386,6 +386,7 @@ def the_fence_kills_hooks_of_every_kind(cluster):
     def witness(name):
         return [{"command": cluster.witness_spec(name, "stubborn")["command"]}]
 
+    cluster.disable_witnesses()  # or the only node would not be declared lost
     kinds = ("before_start", "after_start", "stop", "after_stop")
     children = {
         kind: Child(cluster, kind).put(shutdown_ms=-1, hooks={kind: witness(kind)})

@@ -425,10 +425,12 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     )
 
     output(cluster, "node", "revoke", "n22", code=3)
-    for node in ("n1", "n2"):
-        output(cluster, "node", "revoke", node)
-    for node in ("n1", "n2"):
-        wait_node(node, "lost")
+    cluster.wait_settled()
+    output(cluster, "node", "revoke", "n1")
+    wait_node("n1", "lost")  # n2 reaches the leader, and so does not vouch for it
+    cluster.disable_witnesses()  # or the last node would vouch for itself
+    output(cluster, "node", "revoke", "n2")
+    wait_node("n2", "lost")
     expect_no_join(cluster, "n2", unused, "revoked")
     agent.stop()
     joining_agent(cluster, "n2", output(cluster, "token", "join", "n2"))

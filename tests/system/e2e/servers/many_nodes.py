@@ -71,5 +71,5 @@ def a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
     remark(
         f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} "
-        f"ms, longest time between two renewals {fleet.longest_s:.1f} s of 10"
+        f"ms, longest time between two renewals {fleet.longest_s:.1f} s"
     )

@@ -21,7 +21,7 @@ from programs import Agent, Server
 from servers.bootstrap import FirstServers, extra_server, wait_one_cluster
 from servers.membership import names_at, unpaced_writer, wait_voters
 
-LEASE_MS = 20000  # children outlive a loss of a third of this; the era is settled after it
+LEASE_MS = 5000  # witnesses extend it until the restored server is up; the era is settled after it
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 24))
 # Of the snapshot when the servers are lost; 0: a month, by shifted clocks.
 AGE_S = int(os.environ.get("BROOD_SNAPSHOT_AGE_S", 0))
@@ -169,6 +169,11 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
         wait_until(
             "nodes are there",
             lambda: len((server.api("GET", "/v1/nodes")[1] or {"items": []})["items"]) == 3,
+            30 * cluster.slow,
+        )
+        wait_until(
+            "they are witnesses",
+            lambda: (server.api("GET", "/v1/cluster")[1] or {}).get("lease_settled"),
             30 * cluster.slow,
         )
         expect_equal(server.api("POST", "/v1/apply", {"children": [witness]})[0], 200, "apply")

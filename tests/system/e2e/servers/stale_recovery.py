@@ -41,8 +41,8 @@ def recover(cluster, copy, flags):
         return subprocess.Popen(flags, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
 
-# The lease is longer than the recovery takes: what runs must not end with it.
-@scenario(servers=3, agents=2, lease_ms=20000, restart=False, seconds=120)
+# If the recovery takes longer than the lease, the two nodes vouch for each other.
+@scenario(servers=3, agents=2, restart=False, seconds=120)
 def a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     """`stays` is not touched after the copy; `moves`, `goes` and `comes` are. The witnesses see
     each process."""

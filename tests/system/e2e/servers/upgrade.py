@@ -132,7 +132,7 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     )
 
 
-# Timed: under a lease of 3 s, children are stopped when no renewal is granted for 1.35 s.
+# Timed: under a lease of 3 s, children are stopped when their lease is not extended for 1.5 s.
 @scenario(seconds=180, installed=True, timed=True)
 def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
