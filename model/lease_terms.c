@@ -22,6 +22,15 @@ Brood__Witness *lease_terms_witness(const Brood__LeaseTerms *terms, unsigned slo
     return slot < WITNESS_SLOTS && index < witness_set_size(set) ? set->members[index] : NULL;
 }
 
+const Brood__Witness *lease_terms_find_witness(const Brood__LeaseTerms *terms, const char *name)
+{
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        if (witness != NULL && strcmp(witness->name, name) == 0) return witness;
+    }
+    return NULL;
+}
+
 size_t witness_report_quorum(size_t size)
 {
     /* With up to three nodes, a single survivor must be enough for a failover. */
@@ -92,8 +101,7 @@ static bool is_within(int64_t value, int64_t low, int64_t high)
 bool lease_terms_check(const Brood__LeaseTerms *terms, const char *path, struct fault *fault)
 {
     const Brood__LeaseDurations *longest = terms->longest;
-    if (terms->version > LIMIT_REVISION || longest == NULL ||
-        !is_within(terms->lease_ms, 1, LIMIT_LEASE_MAX_MS) ||
+    if (longest == NULL || !is_within(terms->lease_ms, 1, LIMIT_LEASE_MAX_MS) ||
         !is_within(terms->kill_budget_ms, 0, LIMIT_LEASE_MAX_MS) ||
         !is_within(terms->renew_ms, 1, RENEW_LARGE_MS) || terms->maintenance_ms < 0 ||
         terms->max_outage_ms < 0 ||

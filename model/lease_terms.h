@@ -15,6 +15,8 @@
 #define WITNESS_SLOTS (2 * LIMIT_WITNESSES)
 /* Borrowed from the terms; NULL if the slot is empty or out of range. */
 Brood__Witness *lease_terms_witness(const Brood__LeaseTerms *terms, unsigned slot);
+/* The witness with this name in either set, or NULL. */
+const Brood__Witness *lease_terms_find_witness(const Brood__LeaseTerms *terms, const char *name);
 
 /* Accepts NULL. */
 size_t witness_set_size(const Brood__WitnessSet *set);

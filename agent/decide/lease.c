@@ -16,6 +16,11 @@ void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms)
     };
 }
 
+void lease_set_witness(struct lease *lease)
+{
+    lease->renew_ms = CLAMP(lease->lease_ms / 20, 1, lease->renew_ms);
+}
+
 void lease_granted(struct lease *lease, uint64_t sent_ms, uint64_t duration_ms)
 {
     lease->granted_ms = MAX(lease->granted_ms, sent_ms);

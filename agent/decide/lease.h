@@ -21,6 +21,9 @@ struct lease {
 /* Takes the durations from new terms, and drops the lease that was held under the former ones. A
  * grant must follow at once. That is how a lease becomes shorter. */
 void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms);
+/* A witness renews every T/20 even in a large cluster, so that it notices an outage before the
+ * other nodes need it. */
+void lease_set_witness(struct lease *lease);
 
 /* A leader has granted `duration_ms` to the request that was sent at `sent_ms`. The end never moves
  * back. */

@@ -93,6 +93,8 @@ static bool on_vouch_request(void *data)
     struct lease_holder *holder = data;
     uint64_t now_ms = clock_boot_ms();
     if (*holder->options.leaving || !lease_may_vouch(&holder->lease, now_ms)) return false;
+    /* The next warden may have started another agent, whose reports would not include this. */
+    if (warden_is_gone(holder->options.warden)) return false;
     holder->vouched_ms = now_ms;
     return true;
 }
@@ -144,6 +146,7 @@ static void tick(void *data)
 static void on_response(const struct witness_packet *response, void *data)
 {
     note_response(data, response->slot, response->sent_ms, response->kind == WITNESS_VOUCHED);
+    tick(data); /* the next requests depend on the end of the lease */
 }
 
 /* ---------------------------------------------------------------- the leader */
@@ -186,6 +189,8 @@ static void set_terms(struct lease_holder *holder, const Brood__LeaseTerms *term
     holder->terms_sent = 0;
     holder->terms_applied = false;
     lease_set_terms(&holder->lease, terms);
+    if (lease_terms_find_witness(terms, holder->options.node) != NULL)
+        lease_set_witness(&holder->lease);
 }
 
 bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGrant *grant,
@@ -195,11 +200,14 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     bool has_terms = grant->terms != NULL ? lease_terms_check(grant->terms, "", &fault)
                                           : holder->terms_of_session;
     if (!has_terms || grant->duration_ms <= 0) return false;
+    uint64_t now_ms = clock_boot_ms();
+    /* Another machine may have had this node's name, and vouched under it, until a moment ago. */
+    if (!holder->terms_of_session && now_ms >= holder->lease.end_ms) holder->vouched_ms = now_ms;
     if (grant->terms != NULL) set_terms(holder, grant->terms);
     holder->terms_of_session = true;
     holder->leader_term = grant->term;
     holder->stamp_ms = grant->stamp_ms;
-    holder->stamp_received_ms = clock_boot_ms();
+    holder->stamp_received_ms = now_ms;
     lease_granted(&holder->lease, sent_ms, (uint64_t)grant->duration_ms);
     if (holder->in_outage) g_message("a leader renews the lease again");
     holder->in_outage = false;
@@ -221,7 +229,8 @@ struct lease_holder *lease_holder_open(uv_loop_t *loop, const struct lease_holde
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&options->inherited);
     if (note == NULL) return holder;
     set_terms(holder, note->terms);
-    holder->lease = lease_of_message(&options->inherited);
+    holder->lease.granted_ms = note->granted_ms;
+    holder->lease.end_ms = options->inherited.end_ms;
     publish(holder);
     tick(holder);
     return holder;

@@ -28,6 +28,8 @@ void request_slot_send(struct request_slot *slot, const char *method, const char
 {
     static const char *const headers[] = {"Accept: application/json", NULL};
     g_autofree char *full_path = g_strconcat("/v1/agents/", slot->node, path, NULL);
+    uint64_t connect_ms = CONNECT_TIMEOUT_MS;
+    if (slot->connect_timeout_ms != 0) connect_ms = MIN(connect_ms, slot->connect_timeout_ms);
     const struct call_request request = {
         .method = method,
         .server = endpoints_current(slot->endpoints),
@@ -35,7 +37,7 @@ void request_slot_send(struct request_slot *slot, const char *method, const char
         .headers = headers,
         .message = message,
         .response_type = slot->response_type,
-        .connect_timeout_ms = MIN(timeout_ms, CONNECT_TIMEOUT_MS),
+        .connect_timeout_ms = MIN(timeout_ms, connect_ms),
         .timeout_ms = timeout_ms,
         .body_size_max = RESPONSE_BYTES_MAX,
         .data = slot,

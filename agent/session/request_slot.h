@@ -13,6 +13,7 @@ struct request_slot {
     struct client *client;
     const char *node;
     struct endpoints *endpoints;
+    uint64_t connect_timeout_ms; /* 0: the default. May be changed between requests */
     const ProtobufCMessageDescriptor *response_type; /* as in call_request */
     void (*send)(void *slot);                        /* called when `next` expires */
     /* Called when `call` is NULL again; not for a cancelled request. */

@@ -409,6 +409,13 @@ static void log_conflict(struct session *session, const struct call_response *re
     g_warning("the name is refused node=%s why=%s", session->node, why);
 }
 
+/* Witnesses stop vouching as soon as a leader is back, so a node that must register first has to
+ * find that leader as quickly as a renewal would. */
+static bool has_lease_to_lose(const struct session *session)
+{
+    return clock_boot_ms() < session->lease.end_ms;
+}
+
 static void on_registered(struct request_slot *slot, struct call_response *response)
 {
     struct session *session = slot->owner;
@@ -420,7 +427,9 @@ static void on_registered(struct request_slot *slot, struct call_response *respo
         log_conflict(session, response);
         request_slot_schedule(slot, CONFLICT_RETRY_MS);
     } else {
-        request_slot_schedule(slot, fail_over(slot, "registration", response));
+        uint64_t wait_ms = fail_over(slot, "registration", response);
+        if (has_lease_to_lose(session)) wait_ms = lease_retry_ms(&session->lease, wait_ms);
+        request_slot_schedule(slot, wait_ms);
     }
 }
 
@@ -434,6 +443,7 @@ static void send_registration(void *data)
     if (session->witness != NULL) registration->witness = message_copy(&session->witness->base);
     if (note != NULL && registration->past != NULL)
         registration->past->terms = g_steal_pointer(&note->terms);
+    slot->connect_timeout_ms = has_lease_to_lose(session) ? lease_timeout_ms(&session->lease) : 0;
     request_slot_send(slot, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS);
     message_free(registration);
 }

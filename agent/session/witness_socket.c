@@ -100,6 +100,19 @@ static char *public_address(const struct witness_socket *self, struct endpoint e
     return g_strdup_printf(strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host, self->port);
 }
 
+/* The address under which the terms know this node as a witness, or NULL. It spares an agent that
+ * is restarted during an outage from waiting for the name service. */
+static const char *known_address(const struct witness_socket *self, const Brood__LeaseNote *note)
+{
+    if (note == NULL || note->terms == NULL || note->witness_port != self->port) return NULL;
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(note->terms, slot);
+        if (witness != NULL && g_str_equal(witness->key, self->identity->key))
+            return witness->address;
+    }
+    return NULL;
+}
+
 static bool listen_on(struct witness_socket *self, const char *listen, const char *advertise,
                       const Brood__LeaseNote *note, GError **error)
 {
@@ -112,8 +125,10 @@ static bool listen_on(struct witness_socket *self, const char *listen, const cha
         return error_set(error, ERROR_FAILED, "resolve '%s': %s", host, gai_strerror(code));
     if (note != NULL) *port_of(&endpoint) = htons((uint16_t)note->witness_port);
     if (!bind_socket(self, &endpoint, error)) return false;
+    if (!address_is_wildcard(listen)) advertise = NULL;
+    const char *known = advertise != NULL ? known_address(self, note) : NULL;
     self->identity->address =
-        public_address(self, endpoint, address_is_wildcard(listen) ? advertise : NULL);
+        known != NULL ? g_strdup(known) : public_address(self, endpoint, advertise);
     return true;
 }
 

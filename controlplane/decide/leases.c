@@ -11,6 +11,7 @@ struct lease {
     uint64_t session, granted_ms;
     uint64_t heard_ms;         /* the last renewal that this leader saw, or 0 */
     uint64_t duration_ms;      /* from granted_ms */
+    uint64_t outage_from_ms;   /* as granted_ms, but not moved by a pause of this process */
     uint64_t applied_version;  /* of the terms, as the node has reported it; 0: none */
     uint32_t unreachable;      /* slots of that version */
     struct quiet_period quiet; /* any node may become a witness */
@@ -78,7 +79,8 @@ void leases_configure(struct leases *leases, const struct state *state, uint64_t
 {
     const Brood__LeaseTerms *terms = state_lease_terms(state);
     leases->settling = state_era(state).settling;
-    if (leases->terms == NULL || leases->terms->version != terms->version) {
+    /* Terms without a version still change with the first settings. */
+    if (leases->terms == NULL || leases->terms->version != terms->version || terms->version == 0) {
         replace_terms(leases, terms);
         /* An agent has reported terms of the lost history, whose leases may be longer. */
         for (guint i = 0; leases->settling && i < leases->items->len; i++) {
@@ -119,6 +121,12 @@ static bool is_acknowledged(const struct leases *leases, const struct lease *lea
 }
 
 /* A shorter lease than the one before does not shorten what the node already holds. */
+static void restart(struct lease *lease, uint64_t now_ms, uint64_t duration_ms)
+{
+    lease->duration_ms = MAX(lease->granted_ms + lease->duration_ms, now_ms + duration_ms) - now_ms;
+    lease->granted_ms = now_ms;
+}
+
 static struct lease *extend(struct leases *leases, const char *node, uint64_t session,
                             uint64_t now_ms, uint64_t duration_ms)
 {
@@ -135,8 +143,8 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     }
     lease->session = session;
     lease->over = false;
-    lease->duration_ms = MAX(lease->granted_ms + lease->duration_ms, now_ms + duration_ms) - now_ms;
-    lease->granted_ms = now_ms;
+    lease->outage_from_ms = now_ms;
+    restart(lease, now_ms, duration_ms);
     leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
     return lease;
 }
@@ -291,7 +299,7 @@ static bool set_proves_gap(const struct leases *leases, unsigned first_slot,
 static bool may_be_vouched(const struct leases *leases, const struct lease *lease, uint64_t now_ms)
 {
     const Brood__LeaseTerms *terms = leases->terms;
-    if (now_ms >= lease->granted_ms + over_ms(leases, (uint64_t)terms->longest->max_outage_ms))
+    if (now_ms >= lease->outage_from_ms + over_ms(leases, (uint64_t)terms->longest->max_outage_ms))
         return false;
     bool current = set_proves_gap(leases, 0, lease, now_ms);
     if (terms->next_witnesses == NULL) return !current;
@@ -346,7 +354,7 @@ void leases_tick(struct leases *leases, uint64_t now_ms)
     leases->ticked_ms = now_ms;
     for (guint i = 0; jumped && i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
-        if (!lease->over) lease->granted_ms = now_ms;
+        if (!lease->over) restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
     }
 }
 
@@ -401,6 +409,7 @@ bool era_watch_tick(struct era_watch *watch, const struct state *state, const st
     if (watch->number != era.number)
         *watch = (struct era_watch){.number = era.number, .since_ms = now_ms};
     const struct lease unknown = {.granted_ms = watch->since_ms,
+                                  .outage_from_ms = watch->since_ms,
                                   .duration_ms = longest_grant_ms(leases)};
     return state_of(leases, &unknown, now_ms) == LEASE_OVER;
 }

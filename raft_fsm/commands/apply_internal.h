@@ -316,8 +316,8 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
 bool lease_settings_check(const struct state *state, const Brood__PutCluster *command,
                           struct fault *fault);
 void lease_settings_apply(struct state *state, const Brood__PutCluster *command);
-/* While an era settles: takes the terms that an agent reports if they are newer than the state's,
- * because nodes that have not registered may be vouching for each other under them. */
+/* While an era settles: takes the witnesses and the longest durations from an agent with newer
+ * terms, because nodes that have not registered may be vouching for each other under them. */
 void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *registration);
 /* Whether the era is settling and `node` is a witness. The state may have no record of it. */
 bool lease_terms_await_witness(const struct state *state, const char *node);

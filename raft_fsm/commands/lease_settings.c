@@ -61,7 +61,7 @@ static void set_maintenance(struct state *state, int64_t maintenance_ms)
 
 static void store_terms(struct state *state, const Brood__LeaseTerms *terms)
 {
-    message_free(state->terms);
+    message_autofree Brood__LeaseTerms *former = state->terms; /* `terms` may borrow from it */
     state->terms = message_copy(&terms->base);
 }
 
@@ -90,9 +90,21 @@ void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *regi
     const Brood__LeaseTerms *terms = registration->past != NULL ? registration->past->terms : NULL;
     struct fault fault;
     if (!state->era.settling || terms == NULL || terms->version <= state->terms->version ||
-        !lease_terms_check(terms, "", &fault))
+        terms->version > LIMIT_REVISION || !lease_terms_check(terms, "", &fault))
         return;
-    store_terms(state, terms);
+    /* The durations of new grants stay those of the state: an agent can only make it wait longer.
+     */
+    Brood__LeaseTerms merged = *state->terms;
+    Brood__LeaseDurations longest = *merged.longest;
+    longest.lease_ms = MAX(longest.lease_ms, terms->longest->lease_ms);
+    longest.maintenance_ms = MAX(longest.maintenance_ms, terms->longest->maintenance_ms);
+    longest.max_outage_ms = MAX(longest.max_outage_ms, terms->longest->max_outage_ms);
+    merged.longest = &longest;
+    merged.witnesses = terms->witnesses;
+    merged.next_witnesses = terms->next_witnesses;
+    if (merged.request_key == NULL) merged.request_key = terms->request_key;
+    MESSAGE_SET(&merged, version, terms->version);
+    store_terms(state, &merged);
     lease_terms_forget_deaths(state);
     state->cluster_index = state->revision;
 }
@@ -107,11 +119,7 @@ void lease_terms_forget_deaths(struct state *state)
 
 bool lease_terms_await_witness(const struct state *state, const char *node)
 {
-    for (unsigned slot = 0; state->era.settling && slot < WITNESS_SLOTS; slot++) {
-        const Brood__Witness *witness = lease_terms_witness(state->terms, slot);
-        if (witness != NULL && strcmp(witness->name, node) == 0) return true;
-    }
-    return false;
+    return state->era.settling && lease_terms_find_witness(state->terms, node) != NULL;
 }
 
 void lease_terms_mark_dead(struct state *state, const char *node, bool dead)
