@@ -107,12 +107,13 @@ class Cluster:
     def wait_settled(self, seconds=30):
         """Waits until the witnesses are chosen and all nodes have applied the lease terms. Older
         builds have neither."""
-        wait_until(
-            "the lease terms are settled",
-            lambda: self.api("GET", "/v1/cluster", timeout=2).get("lease_settled", True),
-            seconds * self.slow,
-            0.05,
-        )
+
+        def settled():
+            view = self.api("GET", "/v1/cluster", timeout=2)
+            from_leader = view["leader"] and view["leader"]["id"] == view["answered_by"]
+            return from_leader and view.get("lease_settled") is not False
+
+        wait_until("the lease terms are settled", settled, seconds * self.slow, 0.05)
 
     def disable_witnesses(self):
         """From now on a node fences its children whenever it reaches no leader, and any silent
