@@ -28,6 +28,7 @@ void agent_leave_check(struct agent *agent)
         supervisor_any_alive(agent->supervisor))
         return;
     agent->reporting_leave = true;
+    g_message("no child is left: giving up the lease");
     deadline_set(&agent->leave_limit, UINT64_MAX);
     agent_report_all(agent);
     session_leave(agent->session, REPORT_MS);

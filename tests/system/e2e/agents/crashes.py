@@ -394,20 +394,20 @@ def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluste
     """The leader moves the children as soon as it has the report, so the next agent must start
     none."""
     witnesses(cluster, 1, "beat=50")
-    [lease] = pathlib.Path(cluster.data).glob("*/lease")
     agent = cluster.pid("agent-n1")
     server = cluster.kill("server-1", signal.SIGSTOP)
     warden = cluster.kill("warden-n1", signal.SIGTERM)
+    log = pathlib.Path(cluster.data, "agent-n1.log")
     wait_until(
-        "the stored lease is erased",
-        lambda: lease.read_text().split()[1] == "0",
+        "the lease is given up",
+        lambda: "giving up the lease" in log.read_text(),
         15 * cluster.slow,
         0.005,
     )
     os.kill(warden, signal.SIGKILL)
     wait_until("the agent has ended", lambda: not process_alive(agent), 15 * cluster.slow)
     os.kill(server, signal.SIGCONT)
-    expect_equal(lease.read_text().split()[1], "0", "the end of the stored lease")
+    expect_equal(list(pathlib.Path(cluster.data).glob("*/lease")), [], "stored leases")
 
 
 @scenario(servers=1, agents=2, seconds=60)
