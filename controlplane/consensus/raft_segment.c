@@ -191,20 +191,53 @@ const char *raft_snapshot_meta_read(const uint8_t *bytes, size_t size, uint64_t 
     return NULL;
 }
 
+/* A length in an LZ4 sequence: four bits of its token, continued in further bytes. */
+static size_t lz4_length(size_t length, const uint8_t *block, size_t size, size_t *at)
+{
+    for (bool more = length == 15; more && *at < size; ++*at) {
+        length += block[*at];
+        more = block[*at] == 255;
+    }
+    return length;
+}
+
+/* The size of a compressed block's content (LZ4 Block Format Description). */
+static uint64_t lz4_block_content_size(const uint8_t *block, size_t size)
+{
+    uint64_t content = 0;
+    for (size_t at = 0; at < size;) {
+        uint8_t token = block[at++];
+        size_t literals = lz4_length(token >> 4, block, size, &at);
+        content += literals;
+        at += literals;
+        if (at >= size) break; /* the last sequence has no match */
+        at += 2;               /* its offset */
+        content += 4 + lz4_length(token & 15, block, size, &at);
+    }
+    return content;
+}
+
 const char *raft_snapshot_data_check(const uint8_t *bytes, size_t size)
 {
     static const char cut[] = "it does not end where it should";
     size_t at = 7; /* magic number, flags, block descriptor, header checksum */
     if (size < at || get32(bytes) != LZ4_MAGIC) return NULL;
     bool block_checksums = bytes[4] & 0x10, content_checksum = bytes[4] & 0x04;
-    if (bytes[4] & 0x08) at += 8; /* the content's size */
+    bool has_content_size = bytes[4] & 0x08;
+    uint64_t content = 0;
+    if (has_content_size) at += 8;
     if (bytes[4] & 0x01) at += 4; /* a dictionary's id */
     for (;;) {
         if (at > size || size - at < 4) return cut;
         size_t block = get32(bytes + at) & 0x7fffffff;
+        bool compressed = block == get32(bytes + at);
         at += 4;
         if (block == 0) break;
+        if (block > size - at) return cut;
+        content += compressed ? lz4_block_content_size(bytes + at, block) : block;
         at += block + (block_checksums ? 4 : 0);
     }
-    return at + (content_checksum ? 4 : 0) == size ? NULL : cut;
+    if (at + (content_checksum ? 4 : 0) != size) return cut;
+    return has_content_size && content != get64(bytes + 6) ? "its content has the wrong size"
+                                                           : NULL;
 }

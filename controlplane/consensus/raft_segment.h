@@ -55,9 +55,9 @@ bool raft_members_read(const uint8_t *bytes, size_t size,
 const char *raft_snapshot_meta_read(const uint8_t *bytes, size_t size, uint64_t *members_index,
                                     const struct raft_members_visitor *visitor);
 
-/* The snapshot itself: an LZ4 frame that ends where the file does? libraft checks the content's
- * checksum, but reads for ever in a frame that was cut. One that is not compressed is not looked
- * at. NULL, or what is wrong. */
+/* Checks the structure of the snapshot itself, an LZ4 frame. libraft checks the content's checksum,
+ * but can hang on a damaged file before it gets there. A snapshot that is not compressed is not
+ * examined. Returns NULL, or what is wrong. */
 const char *raft_snapshot_data_check(const uint8_t *bytes, size_t size);
 
 /* CRC-32 as libraft computes it (polynomial 0x04c11db7, most significant bit first). */

@@ -5,6 +5,7 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
+#include "controlplane/consensus/raft_segment.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"
 
@@ -353,6 +354,18 @@ START_TEST(a_damaged_snapshot_is_found)
 }
 END_TEST
 
+START_TEST(the_size_of_a_snapshots_content_is_checked)
+{
+    gsize size;
+    g_autofree char *path = newest_snapshot(), *bytes = NULL;
+    ck_assert(g_file_get_contents(path, &bytes, &size, NULL));
+    ck_assert_pstr_eq(raft_snapshot_data_check((uint8_t *)bytes, size), NULL);
+    bytes[9] += 1; /* the header now declares more than there is */
+    ck_assert_pstr_eq(raft_snapshot_data_check((uint8_t *)bytes, size),
+                      "its content has the wrong size");
+}
+END_TEST
+
 /* A directory that cannot be read just now has lost nothing. */
 START_TEST(what_may_pass_is_no_damage)
 {
@@ -456,6 +469,7 @@ TCase *damage_tests(void)
     tcase_add_loop_test(damage, each_kind_of_damage_is_found, 0, G_N_ELEMENTS(kinds));
     tcase_add_test(damage, a_lost_term_and_vote_is_found_with_and_without_a_log);
     tcase_add_loop_test(damage, a_damaged_snapshot_is_found, 0, 2);
+    tcase_add_test(damage, the_size_of_a_snapshots_content_is_checked);
     tcase_add_test(damage, an_installation_that_was_interrupted_is_finished);
     tcase_add_test(damage, a_log_that_ends_before_its_snapshot_is_damaged_otherwise);
     tcase_add_test(damage, what_may_pass_is_no_damage);

@@ -292,7 +292,8 @@ static void log_around_fork(void)
     g_message("before");
     if (fork() == 0) {
         g_message("child");
-        exit(0);
+        log_flush(); /* as exit would, but without a sanitizer's search for the parent's threads */
+        _exit(0);
     }
     wait(NULL);
 }
