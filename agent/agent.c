@@ -1,4 +1,5 @@
 #include "agent/agent_internal.h"
+#include "agent/decide/local_status.h"
 #include "agent/start/runner_order.h"
 #include "agent/stop_signal.h"
 #include "base/clock.h"
@@ -8,6 +9,7 @@
 #include "base/log/log.h"
 #include "base/message.h"
 #include "client/endpoints.h"
+#include "model/json/json.h"
 #include "model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -314,6 +316,32 @@ static void open_artifacts(struct agent *agent)
     agent->artifacts = artifact_needs_open(&agent->loop, agent->options, agent->supervisor, &hooks);
 }
 
+/* Until the warden has listed its processes, the records may be out of date: then it is empty. */
+static char *describe_status(void *data)
+{
+    const struct agent *agent = data;
+    if (!agent->ready) return g_strdup("");
+    struct lease_view view = session_lease_view(agent->session);
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
+    const struct local_status_input input = {.node = agent->options->name,
+                                             .supervisor = agent->supervisor,
+                                             .lease = &view.lease,
+                                             .terms = note != NULL ? note->terms : NULL,
+                                             .vouches = &view.vouches,
+                                             .in_outage = view.in_outage};
+    message_autofree Brood__LocalStatus *status = local_status_new(&input, clock_boot_ms());
+    return json_encode_text(&status->base, NULL);
+}
+
+/* The children matter more than the socket, for example on a full disk. */
+static void open_status(struct agent *agent)
+{
+    g_autoptr(GError) error = NULL;
+    agent->status =
+        status_socket_open(&agent->loop, agent->options->data_dir, describe_status, agent, &error);
+    if (agent->status == NULL) g_warning("'brood agent status' will not work: %s", error->message);
+}
+
 static bool open_link(struct agent *agent, GError **error)
 {
     struct stat status;
@@ -366,6 +394,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (agent->http == NULL || !open_session(agent, error)) return false;
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS / 60);
     open_checks(agent);
+    open_status(agent);
     return open_link(agent, error);
 }
 
@@ -376,6 +405,7 @@ void agent_close(struct agent *agent)
     child_checks_close(agent->checks);
     job_pool_close(agent->accounts);
     artifact_needs_close(agent->artifacts);
+    status_socket_close(agent->status);
     session_close(agent->session);
     agent_http_close(agent->http);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */

@@ -14,6 +14,7 @@
 #include "agent/session/session.h"
 #include "agent/start/account.h"
 #include "agent/start/launch.h"
+#include "agent/status_socket.h"
 #include "agent/store/store.h"
 #include "agent/warden_link.h"
 #include "base/deadline.h"
@@ -45,6 +46,7 @@ struct agent {
     struct channels *channels;
     struct handoffs *handoffs;
     struct agent_http *http;
+    struct status_socket *status; /* NULL if it could not be created */
     struct session *session;
     struct warden_link *link;
     struct deadline timer;       /* of the supervisor */

@@ -8,6 +8,7 @@ agent_libagent_a_SOURCES = \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \
 	agent/process_owner.c agent/process_owner.h \
+	agent/status_socket.c agent/status_socket.h \
 	agent/stop_signal.c agent/stop_signal.h \
 	agent/warden_events.c \
 	agent/warden_link.c agent/warden_link.h \
@@ -26,6 +27,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/exit_reason.c agent/decide/exit_reason.h \
 	agent/decide/last_words.c agent/decide/last_words.h \
 	agent/decide/lease.c agent/decide/lease.h \
+	agent/decide/local_status.c agent/decide/local_status.h \
 	agent/decide/reports.c agent/decide/reports.h \
 	agent/decide/restart_policy.c agent/decide/restart_policy.h \
 	agent/decide/secret_mask.c agent/decide/secret_mask.h \

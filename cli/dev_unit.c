@@ -66,11 +66,10 @@ static void add_server(GPtrArray *arguments, const struct dev_settings *settings
     add(arguments, "--bootstrap-expect", g_strdup_printf("%u", settings->servers));
     if (settings->servers > 1) add(arguments, "--join", server_addresses(settings));
     add(arguments, "--lease-ms", g_strdup_printf("%" G_GINT64_FORMAT, settings->lease_ms));
-    if (settings->election_ms != NULL)
-        add(arguments, "--election-ms", g_strdup(settings->election_ms));
     /* No network lies between them. When all servers are killed and started again after a second, a
      * leader must be there before the children of a lease of 3 s have to be stopped. */
-    add(arguments, "--election-ms", g_strdup("200"));
+    add(arguments, "--election-ms",
+        g_strdup(settings->election_ms != NULL ? settings->election_ms : "200"));
     add(arguments, "--heartbeat-ms", g_strdup("20"));
     add(arguments, "--pid-file", g_strdup_printf("%s/server-%u.pid", settings->directory, number));
 }

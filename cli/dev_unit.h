@@ -10,7 +10,7 @@ struct dev_settings {
     unsigned servers, agents;
     unsigned http_port; /* of the first server */
     gint64 lease_ms;
-    const char *election_ms; /* for the servers to check; NULL: their default */
+    const char *election_ms; /* for the servers to check; NULL: 200 */
     char *directory;         /* absolute */
     bool restarts;
 };

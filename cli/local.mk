@@ -20,6 +20,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/groups.c \
 	cli/commands/history.c \
 	cli/commands/import.c \
+	cli/commands/lease.c \
 	cli/commands/list.c \
 	cli/commands/logs.c \
 	cli/commands/message.c \
@@ -51,6 +52,7 @@ CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)
 bin_PROGRAMS += brood
 brood_SOURCES = cli/main.c \
 	cli/commands/agent.c \
+	cli/commands/agent_status.c \
 	cli/commands/complete.c \
 	cli/commands/dev.c \
 	cli/commands/discovery.c \

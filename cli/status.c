@@ -1,6 +1,7 @@
 #include "cli/status.h"
 #include "cli/output/human.h"
 #include "cli/output/show.h"
+#include "model/json/json.h"
 #include "model/json/json_tree.h"
 #include <glib.h>
 #include <stdarg.h>
@@ -69,8 +70,10 @@ static const struct {
     {"no_leader", "start the other servers: most of them must reach each other"},
     {"leader_silent", "look at the network between the servers"},
     {"catching_up", "wait, and stop no other server meanwhile; if it lasts, look at its disk"},
-    {"moves_held", "bring the nodes back; those that are dead for good: "
-                   "brood api POST /v1/nodes/NODE/confirm-dead"},
+    {"moves_held",
+     "bring the nodes back; those that are dead for good: brood nodes confirm-dead NODE"},
+    {"lease_unconfirmed", "bring the nodes back, or check that they are off before you confirm"},
+    {"era_unsettled", "bring the nodes back, or check that they are off before you confirm"},
     {"nodes_set_aside", "brood nodes; then the log of that node's agent"},
     {"agent_waits", "look at that node's disk, and at its agent's log"},
 };
@@ -83,7 +86,18 @@ static void judge_alarm(cJSON *status, const Brood__Alarm *alarm, const char *su
     if (advice != NULL) add_problem(status, subject, advice, "%s", alarm->detail);
 }
 
-/* Alarms about nodes are left out: every server has the same ones. */
+/* `only_code` may be NULL. */
+static void add_warnings(cJSON *status, const Brood__Cluster *cluster, const char *only_code)
+{
+    for (size_t i = 0; i < cluster->n_warnings; i++) {
+        const Brood__Alarm *warning = cluster->warnings[i];
+        if (only_code != NULL && strcmp(warning->code, only_code) != 0) continue;
+        cJSON_AddItemToArray(json_member(status, "warnings"), cJSON_CreateString(warning->detail));
+    }
+}
+
+/* Alarms about nodes, and warnings about the cluster, are left out: every server has the same ones.
+ */
 static void judge_server(cJSON *status, const struct status_server *server)
 {
     g_autofree char *subject = g_strdup_printf("server %" G_GUINT64_FORMAT, server->id);
@@ -95,6 +109,7 @@ static void judge_server(cJSON *status, const struct status_server *server)
         const Brood__Alarm *alarm = server->cluster->alarms[i];
         if (!g_str_has_prefix(alarm->code, "nodes_")) judge_alarm(status, alarm, subject);
     }
+    add_warnings(status, server->cluster, "lease_option_ignored");
 }
 
 /* ---------------------------------------------------------------- nodes */
@@ -226,7 +241,9 @@ static cJSON *status_new(void)
     cJSON *status = cJSON_CreateObject();
     cJSON_AddBoolToObject(status, "ok", false);
     cJSON_AddStringToObject(status, "summary", "");
+    cJSON_AddNullToObject(status, "tolerance");
     cJSON_AddArrayToObject(status, "problems");
+    cJSON_AddArrayToObject(status, "warnings");
     cJSON_AddArrayToObject(status, "notes");
     return status;
 }
@@ -251,6 +268,9 @@ static void summarise(cJSON *status, const struct status_known *known)
     g_autofree char *third = count_text(children, "child", "children");
     g_autofree char *text = g_strjoin(", ", first, second, third, NULL);
     cJSON_ReplaceItemInObjectCaseSensitive(status, "summary", cJSON_CreateString(text));
+    if (known->cluster->tolerance == NULL) return;
+    cJSON_ReplaceItemInObjectCaseSensitive(status, "tolerance",
+                                           json_encode(&known->cluster->tolerance->base));
 }
 
 static void conclude(cJSON *status)
@@ -266,6 +286,7 @@ cJSON *status_judge(const struct status_known *known)
     const cJSON *item = NULL;
     for (size_t i = 0; i < known->cluster->n_alarms; i++)
         judge_alarm(status, known->cluster->alarms[i], "cluster");
+    add_warnings(status, known->cluster, NULL);
     for (size_t i = 0; i < known->server_count; i++)
         if (known->servers[i].id != known->cluster->answered_by)
             judge_server(status, &known->servers[i]);
@@ -286,5 +307,7 @@ cJSON *status_unknown(const char *why, bool responded)
                 responded ? "most servers must reach each other: brood cluster shows what one knows"
                           : "look whether a server runs there, and at the network",
                 "%s", why);
+    add_note(status, "children may still be running: on a node, 'brood agent status' shows its "
+                     "children and its lease without a server");
     return status;
 }

@@ -27,8 +27,9 @@ struct status_known {
     size_t server_count;
     int64_t now_ms;
 };
-/* {"ok":…,"summary":"3 servers, …","problems":[{"subject","detail","advice"}],"notes":["…"]}, for
- * cJSON_Delete. Notes need no action: a drain that may have been forgotten, a failed job. */
+/* {"ok":…,"summary":"3 servers, …","tolerance":{…},"problems":[{"subject","detail","advice"}],
+ * "warnings":["…"],"notes":["…"]}, for cJSON_Delete. Only problems make "ok" false. Notes need no
+ * action: a drain that may have been forgotten, a failed job. */
 cJSON *status_judge(const struct status_known *known);
 /* The same when no server has `responded`, or none that knows a leader: `why` is the error message.
  */

@@ -76,11 +76,41 @@ static void on_turn(uv_prepare_t *turn)
     loop_watch_begin(watch, LOOP_OTHER);
 }
 
+char *controlplane_describe_ignored_lease(const struct controlplane *plane,
+                                          const struct state *state)
+{
+    const struct controlplane_options *options = &plane->options;
+    struct cluster_settings settings = state_settings(state);
+    if (!options->lease_given || settings.cluster_id[0] == '\0' ||
+        settings.lease_ms == options->lease_ms)
+        return NULL;
+    return g_strdup_printf("server %" PRIu64 " has --lease-ms %" PRId64 ", which applies only to a "
+                           "new cluster; this cluster's lease is %" PRId64 " ms. Remove the "
+                           "option, or run 'brood cluster set --lease %" PRId64 "ms'",
+                           options->server_id, options->lease_ms, settings.lease_ms,
+                           options->lease_ms);
+}
+
+static void log_ignored_lease(struct controlplane *plane)
+{
+    struct server_status status;
+    server_status_get(plane->status, &status);
+    /* While the log is being replayed, the state may have an earlier lease. */
+    if (!status.leads &&
+        (status.catching_up || status.leader_id == 0 || status.leader_id == status.id))
+        return;
+    g_autofree char *text =
+        controlplane_describe_ignored_lease(plane, shared_state_peek(plane->state));
+    if (text != NULL && !plane->lease_logged) g_warning("%s", text);
+    plane->lease_logged = text != NULL;
+}
+
 static void on_tick(uv_timer_t *tick)
 {
     struct controlplane *plane = tick->data;
     proposals_expire(plane->proposals);
     publish(plane);
+    log_ignored_lease(plane);
 }
 
 static void on_renewal(void *data, struct operation *renewal)

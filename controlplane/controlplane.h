@@ -12,6 +12,7 @@
 struct controlplane_options {
     uint64_t server_id;
     int64_t lease_ms;              /* of a new cluster */
+    bool lease_given;              /* by the operator: report it if the cluster has another */
     struct loop_watch *watch;      /* may be NULL */
     void (*recovered)(void *data); /* see raft_node_hooks */
     void *data;
@@ -28,8 +29,9 @@ struct controlplane {
     struct raft_node *node;
     uv_prepare_t turn;
     uv_timer_t tick;
-    uint64_t traced; /* the position in the state's events up to which they are in the trace */
-    bool changed;    /* the subscriber is to be notified */
+    uint64_t traced;   /* the position in the state's events up to which they are in the trace */
+    bool changed;      /* the subscriber is to be notified */
+    bool lease_logged; /* that the cluster's lease differs from the given one */
 };
 
 /* Until it is started, its state is empty and it has no leader. */
@@ -39,6 +41,10 @@ struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplan
  * those of raft_node_open. */
 struct raft_node *controlplane_start(struct controlplane *plane,
                                      const struct raft_node_options *options, GError **error);
+/* If the server was given a lease that is not the cluster's: a message that says so, for g_free.
+ * Otherwise NULL. Any thread that may read `state`. */
+char *controlplane_describe_ignored_lease(const struct controlplane *plane,
+                                          const struct state *state);
 /* Completes all operations. controlplane_free follows once the loop has closed the handles. */
 void controlplane_close(struct controlplane *plane);
 void controlplane_free(struct controlplane *plane);

@@ -41,6 +41,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/terms_planner.c controlplane/decide/terms_planner.h \
+	controlplane/decide/tolerance.c controlplane/decide/tolerance.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/decide/witness_reports.c controlplane/decide/witness_reports.h \
 	controlplane/peers/peer_connection.c \

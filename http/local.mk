@@ -17,6 +17,7 @@ http_libhttp_a_SOURCES = \
 	http/api/child_wait.c http/api/child_wait.h \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c \
+	http/api/cluster_leases.c http/api/cluster_leases.h \
 	http/api/dashboard.c \
 	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \

@@ -1,7 +1,9 @@
 /* metrics.c — what the threads count, and /metrics in Prometheus' text form. */
 #include "http/metrics.h"
 
+#include "base/message.h"
 #include "http/api/alarms.h"
+#include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
@@ -96,16 +98,15 @@ static bool tally_node(const struct node_record *node, void *data)
 }
 
 /* The state's read lock is not held: GHashTable code → count. */
-static void append_alarms(GString *out, GHashTable *alarms)
+static void append_alarms(GString *out, const char *name, const char *help, GHashTable *alarms)
 {
     GHashTableIter iterator;
     gpointer code, count;
 
-    append_head(out, "brood_alarms", "gauge",
-                "Alarms as in GET /v1/cluster, by code; none of a code: no line.");
+    append_head(out, name, "gauge", help);
     g_hash_table_iter_init(&iterator, alarms);
     while (g_hash_table_iter_next(&iterator, &code, &count)) {
-        g_string_append_printf(out, "brood_alarms{code=\"%s\"} %zu\n", (const char *)code,
+        g_string_append_printf(out, "%s{code=\"%s\"} %zu\n", name, (const char *)code,
                                GPOINTER_TO_SIZE(count));
     }
 }
@@ -119,12 +120,24 @@ static void count_alarm(const char *code, const char *text, void *data)
     g_hash_table_insert(alarms, (gpointer)code, GSIZE_TO_POINTER(count + 1));
 }
 
+static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
+{
+    if (tolerance == NULL) return;
+    append_value(out, "brood_server_failures_tolerated", "gauge",
+                 "How many more servers may fail without a loss of quorum; on the leader.",
+                 tolerance->server_failures);
+    append_value(out, "brood_nodes_at_risk", "gauge",
+                 "Nodes that would stop their children in an outage of the servers; on the leader.",
+                 tolerance->nodes_at_risk);
+}
+
 static void append_state(GString *out, struct request *request)
 {
     static const char *const node_states[] = {"ready",    "silent",  "lost",
                                               "draining", "drained", "left"};
     g_autoptr(GHashTable) nodes = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) warnings = g_hash_table_new(g_str_hash, g_str_equal);
     struct tally tally = {.nodes = nodes};
     size_t children[BROOD__CHILD_STATE__UNKNOWN + 1];
 
@@ -133,6 +146,9 @@ static void append_state(GString *out, struct request *request)
     state_each_node(tally.state, NULL, tally_node, &tally);
     uint64_t kills = state_kill_count(tally.state);
     alarms_each(request->thread, tally.state, count_alarm, alarms);
+    message_autofree Brood__Tolerance *tolerance =
+        cluster_leases_tolerance(request->thread, tally.state);
+    warnings_each(request->thread, tally.state, tolerance, count_alarm, warnings);
     struct tls_identity agent =
         agent_certificates_first(request->thread->server->agent_certificates, tally.state);
     request_read_unlock(request);
@@ -161,7 +177,10 @@ static void append_state(GString *out, struct request *request)
         out, "brood_nodes_set_aside", "gauge",
         "Nodes that are given nothing: their agent hangs, or what fails there runs elsewhere.",
         tally.aside);
-    append_alarms(out, alarms);
+    append_alarms(out, "brood_alarms",
+                  "Alarms as in GET /v1/cluster, by code; none of a code: no line.", alarms);
+    append_alarms(out, "brood_warnings", "The same for warnings.", warnings);
+    append_tolerance(out, tolerance);
 }
 
 /* The leader alone knows which servers respond. */

@@ -42,6 +42,21 @@ size_t witness_vouch_quorum(size_t size)
     return size + 1 - witness_report_quorum(size);
 }
 
+static bool set_has_quorum(const Brood__WitnessSet *set, uint32_t missing)
+{
+    size_t size = witness_set_size(set), present = 0;
+    for (size_t i = 0; i < size; i++)
+        present += (missing & 1u << i) == 0;
+    return present >= witness_vouch_quorum(size);
+}
+
+bool lease_terms_have_quorum(const Brood__LeaseTerms *terms, uint32_t missing)
+{
+    return set_has_quorum(terms->witnesses, missing) &&
+           (terms->next_witnesses == NULL ||
+            set_has_quorum(terms->next_witnesses, missing >> LIMIT_WITNESSES));
+}
+
 int64_t lease_renew_interval_ms(int64_t lease_ms, size_t nodes)
 {
     /* Doubling keeps the terms from changing with every node that joins. */

@@ -25,6 +25,8 @@ size_t witness_vouch_quorum(size_t size);
 /* How many of them must report that they have not vouched before a node is declared lost (C).
  * V + C > size, so the two groups always share a member. */
 size_t witness_report_quorum(size_t size);
+/* Whether V witnesses of each set remain without the slots in the bit mask `missing`. */
+bool lease_terms_have_quorum(const Brood__LeaseTerms *terms, uint32_t missing);
 
 /* The time between two renewals in a cluster of `nodes`: T/20, and up to 2 s in a large one. */
 int64_t lease_renew_interval_ms(int64_t lease_ms, size_t nodes);

@@ -91,6 +91,7 @@
 #define LIMIT_OUTAGE_MAX_MS 604800000
 #define LIMIT_OUTAGE_DEFAULT_MS 86400000
 #define LIMIT_WITNESSES 5
+#define LIMIT_NODES_NAMED 20 /* in a list of GET /v1/cluster */
 /* Commands that a cluster may have applied since a copy of its state was made: so many at once, and
  * so many more in each millisecond of the first day; one in each afterwards. */
 #define LIMIT_ERA_BURST (UINT64_C(1) << 26)

@@ -20,6 +20,7 @@ struct config {
                            * that run */
     bool joins;           /* it is none of the first servers (set by config_check) */
     gint64 lease_ms;      /* of a new cluster */
+    bool lease_given;     /* it is not merely the default */
     int election_ms, heartbeat_ms;
     int snapshot_threshold, snapshot_trailing; /* log entries */
     int64_t disk_reserve;                      /* bytes; see disk_reserve_bytes */

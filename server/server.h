@@ -22,6 +22,7 @@ struct server_options {
     unsigned snapshot_threshold, snapshot_trailing;
     int64_t disk_reserve; /* bytes that are kept free; see disk_reserve_bytes */
     int64_t lease_ms;     /* of a new cluster */
+    bool lease_given;     /* by the operator: report it if the cluster has another */
     struct backup_options backups;
     const char *pid_file;
 };

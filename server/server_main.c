@@ -49,6 +49,7 @@ static struct server_options options_of(const struct config *config)
                                    .snapshot_trailing = (unsigned)config->snapshot_trailing,
                                    .disk_reserve = config->disk_reserve,
                                    .lease_ms = config->lease_ms,
+                                   .lease_given = config->lease_given,
                                    .backups = {.folder = config->snapshot_dir,
                                                .every_ms = (uint64_t)config->snapshot_every_ms,
                                                .keep = (unsigned)config->keep,

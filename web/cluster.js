@@ -63,6 +63,8 @@ export class ClusterView {
           }
           setText(part(node, 'detail'), [server.http, server.role].filter(Boolean).join(' · '));
         });
+    setText(document.getElementById('tolerance'),
+        leaderless ? '' : cluster?.tolerance?.detail ?? '');
     setText(document.getElementById('servers-count'),
         cluster ? `${servers.length} · term ${formatNumber(cluster.term ?? 0)}` : '');
     setText(document.getElementById('count-servers'), cluster ? String(servers.length) : '');
@@ -133,6 +135,7 @@ export class ClusterView {
     setText(part(item, 'lease-text'), leaseText(node));
     setText(part(item, 'detail'), [
       plural(node.children ?? 0, 'child', 'children'), node.address,
+      this.#store.cluster?.witnesses?.includes(node.name) ? 'witness' : '',
       node.containment === 'weak' ? 'weak containment' : '',
       node.set_aside                            ? 'set aside'
           : node.eligible === false && !drained ? 'not eligible'

@@ -7,6 +7,12 @@ const grace_ms = 3000; // a child that is about to be placed is no problem yet
 const starting_max_ms = 60000;
 const shown_elsewhere =
     new Set(['no_leader', 'nodes_lost', 'nodes_set_aside']); // alarms shown here in more detail
+const warning_titles = {
+  maintenance: 'Maintenance is on',
+  two_servers: 'Only two servers',
+  nodes_at_risk: 'An outage would stop children',
+  lease_option_ignored: 'A server’s --lease-ms is ignored',
+};
 const group_min = 4; // so many children with the same problem become one line
 
 // Returns [{key, level: 'bad'|'warn', subject, title, reason, action}]; `action` is {label, kind,
@@ -50,8 +56,8 @@ function clusterProblems(store, now) {
     const since = store.leaderlessSince && lasts > 0 ? ` for ${formatDuration(lasts)}` : '';
     found.push(problem('no-leader', 'bad', 100, 'cluster', `No leader${since}`,
         `${majority} of ${plural(voters.length, 'server')} must reach each other to elect one. ` +
-            'Children go on until the lease of their node ends; nothing can be changed or moved ' +
-            'meanwhile. What is shown may be old.',
+            'Children keep running on nodes that reach enough witnesses; nothing can be changed ' +
+            'or moved meanwhile. What is shown may be old.',
         {kind: 'retry', label: 'Try again now'}));
   }
   if (!leaderless) {
@@ -77,6 +83,10 @@ function clusterProblems(store, now) {
         ? alarm
         : alarm.detail ?? alarm.reason ?? alarm.name ?? JSON.stringify(alarm);
     found.push(problem(`alarm/${detail}`, 'bad', 95, 'cluster', 'Alarm', detail));
+  }
+  for (const {code, detail} of store.cluster?.warnings ?? []) {
+    found.push(problem(`warning/${code}`, 'warn', 50, 'cluster', warning_titles[code] ?? 'Warning',
+        sentence(detail)));
   }
   return found;
 }

@@ -1,5 +1,4 @@
 #include "agent/session/lease_holder.h"
-#include "agent/decide/vouches.h"
 #include "agent/warden_link.h"
 #include "base/clock.h"
 #include "base/deadline.h"
@@ -54,10 +53,10 @@ static struct warden_lease message_without_note(const struct lease *lease)
 
 static struct lease_view view_of(const struct lease_holder *holder)
 {
-    struct lease_view view = {
-        .lease = holder->lease,
-        .message = message_without_note(&holder->lease),
-        .unreachable = vouches_unreachable(&holder->vouches, holder->terms, clock_boot_ms())};
+    struct lease_view view = {.lease = holder->lease,
+                              .message = message_without_note(&holder->lease),
+                              .vouches = holder->vouches,
+                              .in_outage = holder->in_outage};
     Brood__LeaseNote note = BROOD__LEASE_NOTE__INIT;
     note.terms = holder->terms;
     MESSAGE_SET(&note, granted_ms, holder->lease.granted_ms);
@@ -104,8 +103,15 @@ static void note_response(struct lease_holder *holder, unsigned slot, uint64_t s
 {
     uint64_t now_ms = clock_boot_ms();
     vouches_note_response(&holder->vouches, slot, sent_ms, vouched);
-    if (!lease_vouched(&holder->lease, vouches_quorum_ms(&holder->vouches, holder->terms), now_ms))
+    if (!lease_vouched(&holder->lease, vouches_quorum_ms(&holder->vouches, holder->terms),
+                       now_ms)) {
+        /* Without grants, nothing else would update the view's witnesses. */
+        if (now_ms >= holder->lease.granted_ms + lease_overdue_ms(&holder->lease)) {
+            struct lease_view view = view_of(holder);
+            holder->options.changed(&view, holder->options.data);
+        }
         return;
+    }
     if (!holder->in_outage)
         g_warning("no leader renews the lease; witnesses extend it, and children keep running");
     holder->in_outage = true;

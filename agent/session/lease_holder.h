@@ -4,7 +4,7 @@
 #ifndef BROOD_AGENT_SESSION_LEASE_HOLDER_H
 #define BROOD_AGENT_SESSION_LEASE_HOLDER_H
 
-#include "agent/decide/lease.h"
+#include "agent/decide/vouches.h"
 #include "agent/session/witness_socket.h"
 #include "warden/protocol.h"
 #include <stdatomic.h>
@@ -13,7 +13,8 @@
 struct lease_view {
     struct lease lease;
     struct warden_lease message; /* as sent to the warden; all zero before the first */
-    uint32_t unreachable;        /* as vouches_unreachable */
+    struct vouches vouches;
+    bool in_outage; /* witnesses have made the last extension that this agent knows of */
 };
 
 /* Decodes the note in a lease message. Returns NULL if it has none, or none with valid terms;

@@ -1,5 +1,6 @@
 /* cluster: shows the servers; adds, removes or replaces one; raises the format. */
 #include "cli/command.h"
+#include "cli/output/human.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/pages.h"
@@ -47,6 +48,24 @@ static void print_servers(const Brood__Cluster *cluster)
     show_table(table);
 }
 
+static void print_leases(const Brood__Cluster *cluster)
+{
+    g_autofree char *outage = human_format_duration(cluster->max_outage_ms);
+    printf("lease %gs, max outage %s, witnesses:", (double)cluster->lease_ms / 1000, outage);
+    for (size_t i = 0; i < cluster->n_witnesses; i++)
+        printf(" %s", cluster->witnesses[i]);
+    puts(cluster->n_witnesses == 0 ? " none" : "");
+    if (cluster->tolerance != NULL) puts(cluster->tolerance->detail);
+}
+
+static void print_alarms(const char *label, Brood__Alarm *const *alarms, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        g_autofree char *text = text_for_terminal(alarms[i]->detail);
+        printf("%s: %s\n", label, text);
+    }
+}
+
 static void print_cluster(const struct api_response *response)
 {
     if (global_options.output == OUTPUT_JSON) {
@@ -61,14 +80,13 @@ static void print_cluster(const struct api_response *response)
     if (cluster->settling)
         puts("recovered from an older copy: nothing is started until the old leases have expired");
     print_servers(cluster);
+    print_leases(cluster);
     if (cluster->known_format > cluster->format) {
         puts("all servers run a newer release: 'brood cluster upgrade' enables its features; this "
              "cannot be undone");
     }
-    for (size_t i = 0; i < cluster->n_alarms; i++) {
-        g_autofree char *alarm = text_for_terminal(cluster->alarms[i]->detail);
-        printf("alarm: %s\n", alarm);
-    }
+    print_alarms("alarm", cluster->alarms, cluster->n_alarms);
+    print_alarms("warning", cluster->warnings, cluster->n_warnings);
 }
 
 /* Without a leader it shows what one server knows, and still fails. */
@@ -246,8 +264,8 @@ static int change_servers(struct api *api, const struct invocation *call)
     const char *verb = call->arguments[0];
     bool adds = strcmp(verb, "add") == 0, replaces = strcmp(verb, "replace") == 0;
     if (!adds && !replaces && strcmp(verb, "remove") != 0)
-        return command_fail(EXIT_USAGE, "cluster '%s': add, remove, replace or upgrade is expected",
-                            verb);
+        return command_fail(EXIT_USAGE,
+                            "cluster '%s': add, remove, replace, set or upgrade is expected", verb);
     if (replaces && options.no_wait)
         return command_fail(EXIT_USAGE, "cluster replace does not support --no-wait");
     guint64 ids[2] = {0, 0};

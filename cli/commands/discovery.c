@@ -8,6 +8,7 @@
 #include "discovery/decide/template.h"
 #include "discovery/dns_server.h"
 #include "libbrood/brood.h"
+#include "model/limits.h"
 #include "model/spec/signals.h"
 #include <errno.h>
 #include <signal.h>
@@ -19,7 +20,7 @@
 #define RETRY_FIRST_MS 1000
 #define RETRY_MAX_MS 30000
 #define FOR_EVER (-1)
-#define MAX_STALE_DEFAULT_MS 86400000 /* RFC 8767 suggests one to three days */
+#define MAX_STALE_DEFAULT_MS LIMIT_OUTAGE_MAX_MS /* as long as children can survive an outage */
 
 static struct {
     char *listen, *pid_file, *signal;
@@ -85,7 +86,7 @@ static const struct cli_option dns_options[] = {
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
      "How long clients may cache an answer (default: the cluster's lease)"},
     {"max-stale", 0, OPTION_DURATION(&options.max_stale_ms),
-     "How long to answer from memory without servers (default: 24h; 0: no limit)"},
+     "How long to answer from memory without servers (default: 7d; 0: no limit)"},
     {0},
 };
 

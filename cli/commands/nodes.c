@@ -1,9 +1,10 @@
-/* nodes, nodes set, nodes rm, drain, undrain, rebalance: list the nodes; change, remove or empty
- * one; spread the children evenly. */
+/* nodes, nodes set, nodes rm, nodes confirm-dead, drain, undrain, rebalance: list the nodes;
+ * change, remove or empty one; spread the children evenly. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/wait/wait.h"
+#include "model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -13,7 +14,7 @@
 static struct {
     bool wait, no_wait, dry_run;
     int64_t timeout_ms;
-    char **labels, *policy;
+    char **labels, *policy, *reason;
     int weight;
     int64_t deadline_ms; /* -1: not given */
 } options = {.deadline_ms = -1, .timeout_ms = TIMEOUT_DEFAULT_MS, .weight = NO_WEIGHT};
@@ -174,6 +175,43 @@ const struct command nodes_remove_command = {
         "as a new node.",
     .arguments = {1, 1},
     .run = run_nodes_remove,
+};
+
+/* ------------------------------------------------------------------ confirm-dead */
+
+static const struct cli_option confirm_dead_options[] = {
+    {"reason", 0, OPTION_TEXT(&options.reason, "TEXT"), "How you know; recorded in the event"},
+    {0},
+};
+
+static int run_nodes_confirm_dead(const struct invocation *call)
+{
+    const char *name = call->arguments[0];
+    Brood__ConfirmDeadRequest confirmation = BROOD__CONFIRM_DEAD_REQUEST__INIT;
+    confirmation.by = (char *)g_get_user_name();
+    confirmation.reason = options.reason;
+    g_autofree char *body = json_encode_text(&confirmation.base, NULL);
+    g_autofree char *path = api_path("/v1/nodes/", name, "/confirm-dead");
+    struct api_request request = {.method = "POST", .path = path, .body = body};
+    g_auto(api_response) response = {0};
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    /* A witness that a recovered state has no record of is confirmed without a body. */
+    if (global_options.output == OUTPUT_JSON) puts(response.json != NULL ? response.body : "{}");
+    else printf("%s: confirmed dead\n", name);
+    return EXIT_DONE;
+}
+
+const struct command nodes_confirm_dead_command = {
+    .name = "nodes confirm-dead",
+    .summary = "Confirm that nothing runs on a silent node",
+    .usage = "NODE [OPTION...]",
+    .description =
+        "Declares that no child is running on a silent or lost node, so that its children\n"
+        "start elsewhere at once. Check first that the machine is off: if you are wrong,\n"
+        "a name may run twice.",
+    .arguments = {1, 1},
+    .options = {confirm_dead_options},
+    .run = run_nodes_confirm_dead,
 };
 
 /* ------------------------------------------------------------------ set */

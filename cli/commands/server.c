@@ -11,6 +11,12 @@
 static struct config config = CONFIG_DEFAULTS;
 static char *secrets_key_file;
 
+static bool parse_lease(const struct cli_option *option, const char *text, GError **error)
+{
+    config.lease_given = true;
+    return option_parse_int64(option, text, error);
+}
+
 static const struct cli_option server_options[] = {
     {"id", 0, OPTION_NUMBER(&config.id, "N"), "Server id; never reuse one within a cluster"},
     {"data-dir", 0, OPTION_TEXT(&config.data_dir, "DIR"),
@@ -24,7 +30,7 @@ static const struct cli_option server_options[] = {
      "Number of initial servers in a new cluster"},
     {"join", 0, OPTION_TEXT(&config.join, "A,B,C"),
      "HTTP addresses of all initial servers, or of some members of a running cluster"},
-    {"lease-ms", 0, OPTION_NUMBER(&config.lease_ms, "MS"),
+    {"lease-ms", 0, OPTION(parse_lease, &config.lease_ms, "MS"),
      "Node lease duration for a new cluster (default: 7500)"},
     {"election-ms", 0, OPTION_NUMBER(&config.election_ms, "MS"),
      "Raft election timeout (default: 300)"},

@@ -84,7 +84,9 @@ static int recover(const struct raft_files *found)
     printf("\nIt is the only server of its cluster now, in a new era. Agents register again.\n"
            "Running children that this server knows keep running; the rest are placed after\n"
            "one lease. Start the server %s.\n"
-           "The others join with empty directories, new ids, and --join with its HTTP address.\n",
+           "The others join with empty directories, new ids, and --join with its HTTP address.\n"
+           "If too few of the witness nodes return, nothing is placed: 'brood status' names\n"
+           "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n",
            moved ? "with its new addresses" : "as before");
     return EXIT_DONE;
 }

@@ -262,7 +262,9 @@ static bool restore(GMappedFile *file, GError **error)
                ", with %" G_GUINT64_FORMAT " children, and is the only one of its cluster.\n"
                "Start it: brood server --id %" G_GINT64_FORMAT
                " --data-dir %s --http %s --raft %s%s\n"
-               "Others join with empty directories, new ids, and --join %s\n",
+               "Others join with empty directories, new ids, and --join %s\n"
+               "If too few of the witness nodes return, nothing is placed: 'brood status' names\n"
+               "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n",
                options.id, contents.description->revision, contents.description->children,
                options.id, options.data_dir, options.http, options.raft, tls, options.http);
     }

@@ -121,21 +121,31 @@ static void print_problems(const cJSON *problems)
     }
 }
 
+static void print_lines(const char *label, const cJSON *lines)
+{
+    const cJSON *line = NULL;
+    cJSON_ArrayForEach(line, lines)
+    {
+        g_autofree char *text = text_for_terminal(line->valuestring);
+        printf("%s: %s\n", label, text);
+    }
+}
+
 static void print_status(const cJSON *status)
 {
-    const cJSON *note = NULL;
+    const cJSON *warnings = json_member(status, "warnings");
+    const char *tolerance = json_string(json_member(status, "tolerance"), "detail");
     const char *summary = json_string(status, "summary");
     if (json_true(status, "ok")) {
-        printf("all is well: %s\n", summary);
+        printf("%s: %s\n", cJSON_GetArraySize(warnings) > 0 ? "no problems" : "all is well",
+               summary);
     } else {
         print_problems(json_member(status, "problems"));
         if (*summary != '\0') printf("there are %s\n", summary);
     }
-    cJSON_ArrayForEach(note, json_member(status, "notes"))
-    {
-        g_autofree char *text = text_for_terminal(note->valuestring);
-        printf("note: %s\n", text);
-    }
+    if (tolerance != NULL) puts(tolerance);
+    print_lines("warning", warnings);
+    print_lines("note", json_member(status, "notes"));
 }
 
 static int run_status(const struct invocation *call)
@@ -160,7 +170,8 @@ const struct command status_command = {
     .description =
         "Checks the cluster's health, and lists problems with advice for each. Exits with\n"
         "0 if all is well, 1 if there are problems, and 8 if there is no leader or no\n"
-        "server answers in time.",
+        "server answers in time. It also says what the cluster can survive. Warnings do\n"
+        "not change the exit code.",
     .options = {status_options},
     .run = run_status,
 };

@@ -9,11 +9,12 @@
 struct lease {
     char *node;
     uint64_t session, granted_ms;
-    uint64_t heard_ms;         /* the last renewal that this leader saw, or 0 */
-    uint64_t duration_ms;      /* from granted_ms */
-    uint64_t outage_from_ms;   /* as granted_ms, but not moved by a pause of this process */
-    uint64_t applied_version;  /* of the terms, as the node has reported it; 0: none */
-    uint32_t unreachable;      /* slots of that version */
+    uint64_t heard_ms;        /* the last renewal that this leader saw, or 0 */
+    uint64_t duration_ms;     /* from granted_ms */
+    uint64_t outage_from_ms;  /* as granted_ms, but not moved by a pause of this process */
+    uint64_t applied_version; /* of the terms, as the node has reported it; 0: none */
+    uint32_t unreachable;     /* slots of that version */
+    uint64_t isolated_ms; /* since when it has reached too few witnesses; 0: it reaches enough */
     struct quiet_period quiet; /* any node may become a witness */
     bool over;                 /* leases_each has reported it */
     struct agent_stall stall;
@@ -24,6 +25,7 @@ struct leases {
     GHashTable *by_node;
     Brood__LeaseTerms *terms; /* NULL until leases_configure */
     bool settling;
+    uint64_t settling_since_ms;      /* as far as this leader knows */
     uint64_t gone_ms[WITNESS_SLOTS]; /* since when the witness is known to be gone; 0: it is not */
     uint64_t ticked_ms;
     uint64_t first_silence_ms; /* no lease turns silent before */
@@ -78,6 +80,7 @@ static uint64_t longest_grant_ms(const struct leases *leases)
 void leases_configure(struct leases *leases, const struct state *state, uint64_t now_ms)
 {
     const Brood__LeaseTerms *terms = state_lease_terms(state);
+    if (leases->terms == NULL || !leases->settling) leases->settling_since_ms = now_ms;
     leases->settling = state_era(state).settling;
     /* Terms without a version still change with the first settings. */
     if (leases->terms == NULL || leases->terms->version != terms->version || terms->version == 0) {
@@ -138,7 +141,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
         g_hash_table_insert(leases->by_node, lease->node, lease);
     }
     if (lease->session != session) {
-        lease->heard_ms = lease->applied_version = 0;
+        lease->heard_ms = lease->applied_version = lease->isolated_ms = 0;
         lease->stall = (struct agent_stall){.stalled_ms = 0};
     }
     lease->session = session;
@@ -206,6 +209,8 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
     if (has_terms && renewal->terms_applied) {
         lease->applied_version = terms->version;
         lease->unreachable = renewal->unreachable;
+        if (lease_terms_have_quorum(terms, renewal->unreachable)) lease->isolated_ms = 0;
+        else if (lease->isolated_ms == 0) lease->isolated_ms = now_ms;
         /* New terms replace the node's lease, so it holds no longer one. During maintenance it may,
          * from a leader with another time of day. */
         if (terms->maintenance_ms == 0) lease->duration_ms = duration_ms;
@@ -326,8 +331,20 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
     if (lease == NULL || lease->session != session) return false;
     *status = (struct lease_status){.state = state_of(leases, lease, now_ms),
                                     .acknowledged = is_acknowledged(leases, lease),
+                                    .applied_version = lease->applied_version,
                                     .unreachable = lease->unreachable};
+    uint64_t lease_ms = (uint64_t)leases->terms->lease_ms;
+    status->isolated = lease->isolated_ms != 0 && lease->heard_ms >= lease->isolated_ms + lease_ms;
+    status->stuck =
+        status->state == LEASE_UNCONFIRMED && now_ms >= end_ms(leases, lease) + lease_ms;
     return true;
+}
+
+bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms)
+{
+    if (leases->terms == NULL || !leases->settling) return false;
+    return now_ms >= leases->settling_since_ms + over_ms(leases, longest_grant_ms(leases)) +
+                         (uint64_t)leases->terms->lease_ms;
 }
 
 bool leases_all_acknowledged(const struct leases *leases)

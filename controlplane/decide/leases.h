@@ -82,12 +82,19 @@ enum lease_state {
 };
 struct lease_status {
     enum lease_state state;
-    bool acknowledged;    /* the node has applied the current terms */
-    uint32_t unreachable; /* if so: a bit for each slot whose witness it cannot reach */
+    bool acknowledged;        /* the node has applied the current terms */
+    uint64_t applied_version; /* the last terms that it has applied; 0: none in this session */
+    uint32_t unreachable;     /* a bit for each slot of those whose witness it cannot reach */
+    /* These two have lasted for a whole lease. Shorter periods are normal: a node that has just
+     * joined has not probed yet, and a witness that has just started cannot report yet. */
+    bool isolated; /* it reaches too few witnesses to have its lease extended */
+    bool stuck;    /* LEASE_UNCONFIRMED */
 };
 /* False if the session is unknown. Changes nothing. */
 bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,
                    struct lease_status *status);
+/* Whether the era should have settled a lease ago, and so waits for witnesses. */
+bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms);
 /* Whether every node that may hold a lease has applied the current terms. O(nodes). */
 bool leases_all_acknowledged(const struct leases *leases);
 

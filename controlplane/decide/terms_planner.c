@@ -173,3 +173,25 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
                     message_equal(&terms->longest->base, &current->longest->base);
     return NULL;
 }
+
+bool terms_follow_settings(const struct state *state, uint64_t wall_ms)
+{
+    const Brood__LeaseTerms *current = state_lease_terms(state);
+    message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
+    plan_durations(terms, state, wall_ms);
+    return terms->lease_ms == current->lease_ms && terms->max_outage_ms == current->max_outage_ms &&
+           terms->maintenance_until == current->maintenance_until;
+}
+
+bool terms_are_final(const struct state *state, uint64_t wall_ms)
+{
+    const Brood__LeaseTerms *current = state_lease_terms(state);
+    if (state_era(state).settling || current->request_key == NULL) return false;
+    message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
+    struct choice choice = choose_witnesses(state);
+    forget_longer(terms);
+    plan_durations(terms, state, wall_ms);
+    plan_witnesses(terms, &choice, true);
+    update_addresses(terms, state);
+    return message_equal(&terms->base, &current->base);
+}

@@ -23,4 +23,10 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
                                       const struct leases *leases, uint64_t now_ms,
                                       uint64_t wall_ms);
 
+/* Whether the state's terms have the lease, the outage limit and the maintenance window of its
+ * settings. O(1). */
+bool terms_follow_settings(const struct state *state, uint64_t wall_ms);
+/* Whether the planner will propose nothing more until a setting or a node changes. O(nodes). */
+bool terms_are_final(const struct state *state, uint64_t wall_ms);
+
 #endif

@@ -1,6 +1,11 @@
 #include "http/api/alarms.h"
+#include "base/clock.h"
 #include "blobs/blob_upkeep.h"
+#include "controlplane/decide/tolerance.h"
 #include "http/http_thread.h"
+#include "model/json/json.h"
+#include "model/lease_terms.h"
+#include "raft_fsm/era.h"
 
 #include <string.h>
 #include <time.h>
@@ -128,6 +133,53 @@ static void of_agent_certificates(const struct alarms *alarms, const struct stat
                 MAX(days, 0));
 }
 
+static void of_unconfirmed_leases(const struct alarms *alarms, const struct state *state)
+{
+    const struct leases *leases = leader_loop_leases(alarms->thread->plane->leader);
+    uint64_t now_ms = clock_boot_ms();
+    char *names[LIMIT_NODES_NAMED];
+    size_t count = 0;
+
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        struct lease_status status;
+        if (!leases_status(leases, at.node->name, at.node->session, now_ms, &status) ||
+            !status.stuck)
+            continue;
+        if (count < LIMIT_NODES_NAMED) names[count] = at.node->name;
+        count++;
+    }
+    if (count == 0) return;
+    g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
+    raise_alarm(alarms, "lease_unconfirmed",
+                "the children on %s are not moved: too few witnesses reach the leader to rule out "
+                "that they still run. If a node is dead, run 'brood nodes confirm-dead %s'",
+                nodes, count == 1 ? names[0] : "NODE");
+}
+
+static void of_unsettled_era(const struct alarms *alarms, const struct state *state)
+{
+    const struct leases *leases = leader_loop_leases(alarms->thread->plane->leader);
+    char *names[WITNESS_SLOTS + 1] = {NULL};
+    size_t count = 0;
+
+    if (!leases_era_is_stuck(leases, clock_boot_ms())) return;
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(state_lease_terms(state), slot);
+        if (witness == NULL || state_witness_is_gone(state, witness) ||
+            g_strv_contains((const char *const *)names, witness->name))
+            continue;
+        const struct node_record *node = state_node(state, witness->name);
+        if (node == NULL || node->state != BROOD__NODE_STATE__NODE_READY)
+            names[count++] = witness->name;
+    }
+    if (count == 0) return; /* they have returned, and will report within a lease */
+    g_autofree char *nodes = node_names_text(names, count, count);
+    raise_alarm(alarms, "era_unsettled",
+                "the recovered cluster starts nothing until more witnesses report; it waits for "
+                "%s. If a node is dead, run 'brood nodes confirm-dead %s'",
+                nodes, count == 1 ? names[0] : "NODE");
+}
+
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data)
 {
@@ -151,4 +203,35 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     }
     if (status->leads) of_agent_certificates(&alarms, state);
     if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
+    if (status->leads && state_era(state).settling) of_unsettled_era(&alarms, state);
+    else if (status->leads) of_unconfirmed_leases(&alarms, state);
+}
+
+/* ------------------------------------------------------------------ warnings */
+
+void warnings_each(struct http_thread *thread, const struct state *state,
+                   const Brood__Tolerance *tolerance, alarm_function *each, void *data)
+{
+    const struct alarms warnings = {.thread = thread, .each = each, .data = data};
+    uint64_t until_ms = state_settings(state).maintenance_until;
+
+    if (clock_wall_ms() < until_ms) {
+        char until[25];
+        json_format_time(until_ms, until);
+        raise_alarm(&warnings, "maintenance",
+                    "maintenance is on until %.19sZ: the children of a node that fails are not "
+                    "moved. 'brood maintenance off' ends it",
+                    until);
+    }
+    if (state_server_count(state) == 2) {
+        raise_alarm(&warnings, "two_servers",
+                    "two servers are less reliable than one: the loss of either ends the quorum. "
+                    "Add a third server");
+    }
+    if (tolerance != NULL && tolerance->n_at_risk > 0) {
+        g_autofree char *risk = tolerance_describe_risk(tolerance);
+        raise_alarm(&warnings, "nodes_at_risk", "%s", risk);
+    }
+    g_autofree char *ignored = controlplane_describe_ignored_lease(thread->plane, state);
+    if (ignored != NULL) raise_alarm(&warnings, "lease_option_ignored", "%s", ignored);
 }

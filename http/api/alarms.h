@@ -11,5 +11,9 @@ typedef void alarm_function(const char *code, const char *text, void *data);
 /* Calls `each` for every alarm. With the read lock held, after http_thread_status. */
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data);
+/* The same for warnings: nothing has failed, but the cluster is less protected than an operator may
+ * expect. `tolerance` is that of cluster_leases_tolerance. */
+void warnings_each(struct http_thread *thread, const struct state *state,
+                   const Brood__Tolerance *tolerance, alarm_function *each, void *data);
 
 #endif

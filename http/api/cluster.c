@@ -5,6 +5,7 @@
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/blobs/server_removal.h"
+#include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
@@ -88,8 +89,6 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, era, state_era(state).number);
     MESSAGE_SET(cluster, settling, state_era(state).settling);
     MESSAGE_SET(cluster, index, request->shown_index);
-    MESSAGE_SET(cluster, lease_ms, settings.lease_ms);
-    MESSAGE_SET(cluster, kill_budget_ms, settings.kill_budget_ms);
     MESSAGE_SET(cluster, next_server_id, state_next_server_id(state));
     MESSAGE_SET(cluster, rebalance, settings.rebalance);
     MESSAGE_SET(cluster, rebalancing, state_rebalance_index(state) != 0);
@@ -99,6 +98,10 @@ void cluster_get(struct request *request)
     g_autoptr(GPtrArray) alarms = g_ptr_array_new();
     alarms_each(thread, state, add_alarm, alarms);
     cluster->alarms = (Brood__Alarm **)g_ptr_array_steal(alarms, &cluster->n_alarms);
+    cluster_leases_describe(cluster, thread, state);
+    g_autoptr(GPtrArray) warnings = g_ptr_array_new();
+    warnings_each(thread, state, cluster->tolerance, add_alarm, warnings);
+    cluster->warnings = (Brood__Alarm **)g_ptr_array_steal(warnings, &cluster->n_warnings);
     request_read_unlock(request);
     response_message(request, MHD_HTTP_OK, &cluster->base);
 }
@@ -121,10 +124,7 @@ void cluster_patch(struct request *request)
                          "this server leads, and understands format %d at most", STATE_FORMAT);
         return;
     }
-    put.has_rebalance = patch->has_rebalance;
-    put.rebalance = patch->rebalance;
-    put.has_format = patch->has_format;
-    put.format = patch->format;
+    message_borrow_fields(&put.base, &patch->base);
     request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = &put), patch_done);
 }
 

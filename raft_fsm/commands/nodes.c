@@ -88,14 +88,17 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
         node->state != BROOD__NODE_STATE__NODE_LEFT) {
         return fault_set(
             &result->fault, FAULT_EXISTS, relation == RELATION_NONE ? "/id" : "/instance",
-            "%s (node '%s', id %s, at %s), and its lease may still run", relation_text(relation),
-            node->name, node->registration->id, node->registration->address);
+            "%s (node '%s', id %s, at %s), and its lease may still run%s", relation_text(relation),
+            node->name, node->registration->id, node->registration->address,
+            node->state == BROOD__NODE_STATE__NODE_SILENT
+                ? "; if it is dead, run 'brood nodes confirm-dead'"
+                : "");
     }
     if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
         return fault_set(&result->fault, FAULT_EXISTS,
                          relation == RELATION_NONE ? "/id" : "/instance",
                          "%s (node '%s', id %s, at %s), which may still run children: confirm that "
-                         "it is dead, or choose another name",
+                         "it is dead (brood nodes confirm-dead), or choose another name",
                          relation_text(relation), node->name, node->registration->id,
                          node->registration->address);
     }

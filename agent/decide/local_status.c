@@ -1,0 +1,81 @@
+#include "agent/decide/local_status.h"
+#include "base/message.h"
+
+#define STATE(name) BROOD__LOCAL_LEASE__STATE__##name
+
+static int64_t elapsed_ms(uint64_t from_ms, uint64_t to_ms)
+{
+    return to_ms > from_ms ? (int64_t)(to_ms - from_ms) : 0;
+}
+
+static Brood__LocalLease__State state_of(const struct local_status_input *input, uint64_t now_ms)
+{
+    const struct lease *lease = input->lease;
+    if (input->terms == NULL) return STATE(NONE);
+    if (now_ms >= lease->end_ms) return STATE(ENDED);
+    /* An agent that has inherited the lease can tell only by its length. */
+    uint64_t longest_grant_ms = lease->duration_ms + (uint64_t)input->terms->maintenance_ms;
+    bool extended = input->in_outage || lease->end_ms > lease->granted_ms + longest_grant_ms;
+    return extended ? STATE(EXTENDED) : STATE(GRANTED);
+}
+
+static Brood__LocalLease *describe_lease(const struct local_status_input *input, uint64_t now_ms)
+{
+    const struct lease *lease = input->lease;
+    Brood__LocalLease *local = message_new(&brood__local_lease__descriptor);
+    MESSAGE_SET(local, state, state_of(input, now_ms));
+    MESSAGE_SET(local, remaining_ms, elapsed_ms(now_ms, lease->end_ms));
+    if (input->terms == NULL) return local;
+    MESSAGE_SET(local, since_grant_ms, elapsed_ms(lease->granted_ms, now_ms));
+    uint64_t limit_ms = local->state == STATE(ENDED) ? 0 : lease->granted_ms + lease->max_outage_ms;
+    MESSAGE_SET(local, outage_remaining_ms, elapsed_ms(now_ms, limit_ms));
+    MESSAGE_SET(local, witnesses_needed,
+                (uint32_t)witness_vouch_quorum(witness_set_size(input->terms->witnesses)));
+    return local;
+}
+
+static void describe_witnesses(Brood__LocalStatus *status, const struct local_status_input *input,
+                               uint64_t now_ms)
+{
+    uint32_t unreachable = vouches_unreachable(input->vouches, input->terms, now_ms);
+    status->n_witnesses = witness_set_size(input->terms->witnesses);
+    status->witnesses = g_new(Brood__LocalWitness *, status->n_witnesses);
+    for (unsigned slot = 0; slot < status->n_witnesses; slot++) {
+        const struct vouches_slot *known = &input->vouches->slots[slot];
+        Brood__LocalWitness *witness = message_new(&brood__local_witness__descriptor);
+        witness->name = g_strdup(lease_terms_witness(input->terms, slot)->name);
+        witness->address = g_strdup(lease_terms_witness(input->terms, slot)->address);
+        MESSAGE_SET(witness, reachable, (unreachable & 1u << slot) == 0);
+        if (known->reached_ms != 0)
+            MESSAGE_SET(witness, since_response_ms, elapsed_ms(known->reached_ms, now_ms));
+        status->witnesses[slot] = witness;
+    }
+}
+
+static void add_child(const struct supervisor_child_view *view, void *children)
+{
+    Brood__LocalChild child = BROOD__LOCAL_CHILD__INIT;
+    if (view->disowned) {
+        MESSAGE_SET(&child, state, BROOD__CHILD_STATE__STOPPING);
+        MESSAGE_SET(&child, epoch, view->epoch);
+        MESSAGE_SET(&child, incarnation, view->incarnation);
+        child.reason = (char *)"it is no longer assigned to this node";
+    } else {
+        message_borrow_fields(&child.base, &view->status->base);
+        MESSAGE_SET(&child, state, view->status->state);
+    }
+    child.name = (char *)view->name;
+    g_ptr_array_add(children, message_copy(&child.base));
+}
+
+Brood__LocalStatus *local_status_new(const struct local_status_input *input, uint64_t now_ms)
+{
+    Brood__LocalStatus *status = message_new(&brood__local_status__descriptor);
+    g_autoptr(GPtrArray) children = g_ptr_array_new();
+    status->node = g_strdup(input->node);
+    status->lease = describe_lease(input, now_ms);
+    if (input->terms != NULL) describe_witnesses(status, input, now_ms);
+    supervisor_each(input->supervisor, add_child, children);
+    status->children = (Brood__LocalChild **)g_ptr_array_steal(children, &status->n_children);
+    return status;
+}

@@ -1,0 +1,22 @@
+/* local_status.h — what `brood agent status` shows: a node's lease, witnesses and children. Pure:
+ * times are CLOCK_BOOTTIME in milliseconds. */
+#ifndef BROOD_AGENT_DECIDE_LOCAL_STATUS_H
+#define BROOD_AGENT_DECIDE_LOCAL_STATUS_H
+
+#include "agent/decide/supervisor/supervisor.h"
+#include "agent/decide/vouches.h"
+
+/* All borrowed. */
+struct local_status_input {
+    const char *node;
+    const struct supervisor *supervisor;
+    const struct lease *lease;
+    const Brood__LeaseTerms *terms; /* NULL: the node has had no lease */
+    const struct vouches *vouches;
+    bool in_outage; /* witnesses are known to have made the last extension */
+};
+
+/* For message_free. It contains no keys, and nothing of a spec. */
+Brood__LocalStatus *local_status_new(const struct local_status_input *input, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,174 @@
+/* cluster set, maintenance: change the lease settings, and wait until the nodes have them. */
+#include "base/message.h"
+#include "cli/command.h"
+#include "cli/output/human.h"
+#include "model/json/json.h"
+#include "model/limits.h"
+#include <stdio.h>
+#include <string.h>
+
+#define TIMEOUT_DEFAULT_MS 30000
+#define POLL_MS 100
+
+static struct {
+    int64_t lease_ms, max_outage_ms, maintenance_ms; /* -1: not given */
+    int64_t timeout_ms;
+} options = {
+    .lease_ms = -1, .max_outage_ms = -1, .maintenance_ms = -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
+
+static const struct cli_option wait_options[] = {
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait for the nodes (default: 30s)"},
+    {0},
+};
+
+/* Prints the response for -o json, and otherwise what `print` makes of it. */
+static int show(const struct api_response *response, void (*print)(const Brood__Cluster *cluster))
+{
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    else print(response->cluster);
+    return EXIT_DONE;
+}
+
+/* For g_free. */
+static char *pending_text(const Brood__Cluster *cluster)
+{
+    GString *text = g_string_new(NULL);
+    for (size_t i = 0; i < cluster->n_lease_pending; i++)
+        g_string_append_printf(text, "%s%s", i > 0 ? ", " : "", cluster->lease_pending[i]);
+    if (cluster->n_lease_pending == LIMIT_NODES_NAMED) g_string_append(text, ", ...");
+    return g_string_free(text, FALSE);
+}
+
+static bool is_in_effect(const Brood__ClusterPatch *patch, const Brood__Cluster *cluster)
+{
+    int64_t maintenance_ms = cluster->maintenance != NULL ? cluster->maintenance->duration_ms : 0;
+    return (!patch->has_lease_ms || patch->lease_ms == cluster->lease_ms) &&
+           (!patch->has_max_outage_ms || patch->max_outage_ms == cluster->max_outage_ms) &&
+           (!patch->has_maintenance_ms || patch->maintenance_ms == maintenance_ms);
+}
+
+static int fail_pending(const Brood__Cluster *cluster)
+{
+    g_autofree char *nodes = pending_text(cluster);
+    if (cluster->n_lease_pending == 0) {
+        return command_fail(EXIT_TIMED_OUT, "the change is stored, but the lease terms are still "
+                                            "changing; see brood status");
+    }
+    return command_fail(EXIT_TIMED_OUT,
+                        "the change is stored, but these nodes have not applied it and may still "
+                        "use the former settings: %s",
+                        nodes);
+}
+
+/* Sends the patch, and polls until every live node has applied it; also through an election. */
+static int change(struct api *api, const Brood__ClusterPatch *patch,
+                  void (*print)(const Brood__Cluster *cluster))
+{
+    g_autofree char *body = json_encode_text(&patch->base, NULL);
+    struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    for (int64_t deadline_ms = monotonic_ms() + options.timeout_ms;; g_usleep(POLL_MS * 1000)) {
+        bool responded = api_get_cluster(api, false, &response);
+        if (responded && !is_in_effect(patch, response.cluster)) {
+            return command_fail(EXIT_CONFLICT, "the setting has expired or was changed again "
+                                               "before all nodes had applied it");
+        }
+        if (responded && response.cluster->lease_settled) return show(&response, print);
+        if (monotonic_ms() >= deadline_ms)
+            return responded ? fail_pending(response.cluster) : api_fail(&response);
+    }
+}
+
+/* ------------------------------------------------------------------ cluster set */
+
+static const struct cli_option set_options[] = {
+    {"lease", 0, OPTION_DURATION(&options.lease_ms), "Node lease duration, from 2s to 5m"},
+    {"max-outage", 0, OPTION_DURATION(&options.max_outage_ms),
+     "How long children survive an outage of the servers, up to 7d; 0 turns witnesses off"},
+    {0},
+};
+
+static void print_settings(const Brood__Cluster *cluster)
+{
+    g_autofree char *outage = human_format_duration(cluster->max_outage_ms);
+    printf("lease %gs, max outage %s: in effect on all live nodes\n",
+           (double)cluster->lease_ms / 1000, outage);
+}
+
+static int run_cluster_set(const struct invocation *call)
+{
+    Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
+    if (options.lease_ms < 0 && options.max_outage_ms < 0)
+        return command_fail(EXIT_USAGE, "give --lease or --max-outage");
+    if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
+    if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
+    return change(call->api, &patch, print_settings);
+}
+
+const struct command cluster_set_command = {
+    .name = "cluster set",
+    .summary = "Change the lease or the longest outage",
+    .usage = "[--lease DURATION] [--max-outage DURATION] [OPTION...]",
+    .description = "Changes the lease settings of a running cluster, and waits until every live\n"
+                   "node has applied them. Otherwise it names the nodes and exits with 7.\n\n"
+                   "  brood cluster set --lease 20s",
+    .options = {set_options, wait_options},
+    .run = run_cluster_set,
+};
+
+/* ------------------------------------------------------------------ maintenance */
+
+static const struct cli_option maintenance_options[] = {
+    {"for", 0, OPTION_DURATION(&options.maintenance_ms), "Length of the window, up to 24h"},
+    {0},
+};
+
+static void print_maintenance(const Brood__Cluster *cluster)
+{
+    if (cluster->maintenance == NULL) {
+        puts("maintenance is off");
+    } else {
+        char until[25];
+        json_format_time(cluster->maintenance->ends_at, until);
+        printf("maintenance is on until %.19sZ\n", until);
+    }
+    g_autofree char *nodes = pending_text(cluster);
+    if (cluster->n_lease_pending > 0) printf("not confirmed by these nodes: %s\n", nodes);
+}
+
+static int run_maintenance(const struct invocation *call)
+{
+    const char *verb = call->count > 0 ? call->arguments[0] : NULL;
+    bool on = g_strcmp0(verb, "on") == 0;
+    if (verb != NULL && !on && strcmp(verb, "off") != 0)
+        return command_fail(EXIT_USAGE, "maintenance '%s': on or off is expected", verb);
+    if (on && options.maintenance_ms <= 0)
+        return command_fail(EXIT_USAGE, "maintenance on needs a duration, such as --for 30m");
+    if (!on && options.maintenance_ms >= 0)
+        return command_fail(EXIT_USAGE, "--for applies only to 'maintenance on'");
+    if (verb == NULL) {
+        g_auto(api_response) response = {0};
+        if (!api_get_cluster(call->api, false, &response)) return api_fail(&response);
+        return show(&response, print_maintenance);
+    }
+    Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
+    MESSAGE_SET(&patch, maintenance_ms, on ? options.maintenance_ms : 0);
+    return change(call->api, &patch, print_maintenance);
+}
+
+const struct command maintenance_command = {
+    .name = "maintenance",
+    .summary = "Suspend fencing and failover for planned network work",
+    .usage = "[on --for DURATION | off] [OPTION...]",
+    .description =
+        "During a maintenance window, a node that is cut off keeps its children, and the\n"
+        "children of a node that fails are not moved. The window ends by itself. 'on' and\n"
+        "'off' wait until every live node has applied the change; otherwise they name the\n"
+        "nodes and exit with 7. Without an argument, shows the current state.\n\n"
+        "  brood maintenance on --for 30m",
+    .arguments = {0, 1},
+    .options = {maintenance_options, wait_options},
+    .run = run_maintenance,
+};

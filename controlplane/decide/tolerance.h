@@ -1,0 +1,44 @@
+/* tolerance.h — what the cluster can survive in its present condition: the loss of how many
+ * servers, and an outage of all of them (docs/outages.md). Pure; any thread. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
+#define BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
+
+#include "model/brood.pb-c.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A server that votes. */
+struct tolerance_server {
+    const char *address; /* host:port; an equal host means the same machine */
+    bool reachable;
+};
+
+/* A node that is renewing its lease. */
+struct tolerance_node {
+    const char *name;
+    const char *address;  /* of its witness socket, host:port; NULL: it has none */
+    bool isolated;        /* as in struct lease_status */
+    uint32_t unreachable; /* a bit for each slot of the terms whose witness it cannot reach */
+};
+
+/* All borrowed. A witness that is not among `nodes` is down. */
+struct tolerance_input {
+    const Brood__LeaseTerms *terms;
+    const struct tolerance_server *servers;
+    size_t server_count;
+    const struct tolerance_node *nodes; /* sorted by name */
+    size_t node_count;
+};
+
+/* For message_free. It lists at most LIMIT_NODES_NAMED nodes. O(nodes). */
+Brood__Tolerance *tolerance_assess(const struct tolerance_input *input);
+
+/* Why the nodes in `tolerance->at_risk` are at risk, and what to do, as a message for people. There
+ * must be at least one. For g_free. */
+char *tolerance_describe_risk(const Brood__Tolerance *tolerance);
+
+/* "n1, n2 and 7 more", of the first `count` names among `total`. For g_free. */
+char *node_names_text(char *const *names, size_t count, size_t total);
+
+#endif

@@ -1,0 +1,87 @@
+#include "http/api/cluster_leases.h"
+#include "base/clock.h"
+#include "base/message.h"
+#include "controlplane/decide/terms_planner.h"
+#include "controlplane/decide/tolerance.h"
+#include "http/http_thread.h"
+#include "model/lease_terms.h"
+
+#define PEERS_MAX 16
+
+/* False if the node holds no lease. One that has just registered has no status yet. */
+static bool get_live_status(struct http_thread *thread, const struct node_record *node,
+                            struct lease_status *status)
+{
+    *status = (struct lease_status){.state = LEASE_RUNS};
+    leases_status(leader_loop_leases(thread->plane->leader), node->name, node->session,
+                  clock_boot_ms(), status);
+    return !node_is_gone(node) && status->state != LEASE_OVER;
+}
+
+Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const struct state *state)
+{
+    if (!thread->status.leads) return NULL;
+    struct server_peer peers[PEERS_MAX];
+    struct tolerance_server servers[PEERS_MAX];
+    g_autofree struct tolerance_node *nodes = g_new(struct tolerance_node, state_node_count(state));
+    struct tolerance_input input = {
+        .terms = state_lease_terms(state), .servers = servers, .nodes = nodes};
+
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        if (!g_str_equal(peers[i].role, "voter")) continue;
+        servers[input.server_count++] =
+            (struct tolerance_server){peers[i].raft, peers[i].reachable};
+    }
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        struct lease_status status;
+        if (!get_live_status(thread, at.node, &status) || status.state != LEASE_RUNS) continue;
+        const Brood__Witness *witness = at.node->registration->witness;
+        nodes[input.node_count++] = (struct tolerance_node){
+            .name = at.node->name,
+            .address = witness != NULL ? witness->address : NULL,
+            .isolated = status.isolated,
+            .unreachable = status.applied_version == input.terms->version ? status.unreachable : 0};
+    }
+    return tolerance_assess(&input);
+}
+
+static void describe_progress(Brood__Cluster *cluster, struct http_thread *thread,
+                              const struct state *state, uint64_t wall_ms)
+{
+    uint64_t version = state_lease_terms(state)->version;
+    bool published = version != 0 && terms_follow_settings(state, wall_ms);
+    cluster->lease_pending = g_new(char *, LIMIT_NODES_NAMED);
+    for (struct node_cursor at = {0};
+         cluster->n_lease_pending < LIMIT_NODES_NAMED && state_next_node(state, &at);) {
+        struct lease_status status;
+        if (get_live_status(thread, at.node, &status) &&
+            (!published || status.applied_version != version))
+            cluster->lease_pending[cluster->n_lease_pending++] = g_strdup(at.node->name);
+    }
+    MESSAGE_SET(cluster, lease_settled,
+                cluster->n_lease_pending == 0 && terms_are_final(state, wall_ms));
+}
+
+void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread,
+                             const struct state *state)
+{
+    struct cluster_settings settings = state_settings(state);
+    const Brood__WitnessSet *witnesses = state_lease_terms(state)->witnesses;
+    uint64_t wall_ms = clock_wall_ms();
+
+    MESSAGE_SET(cluster, lease_ms, settings.lease_ms);
+    MESSAGE_SET(cluster, kill_budget_ms, settings.kill_budget_ms);
+    MESSAGE_SET(cluster, max_outage_ms, settings.max_outage_ms);
+    if (wall_ms < settings.maintenance_until) {
+        cluster->maintenance = message_new(&brood__maintenance_window__descriptor);
+        MESSAGE_SET(cluster->maintenance, duration_ms, settings.maintenance_ms);
+        MESSAGE_SET(cluster->maintenance, ends_at, settings.maintenance_until);
+    }
+    cluster->n_witnesses = witness_set_size(witnesses);
+    cluster->witnesses = g_new(char *, cluster->n_witnesses);
+    for (size_t i = 0; i < cluster->n_witnesses; i++)
+        cluster->witnesses[i] = g_strdup(witnesses->members[i]->name);
+    if (thread->status.leads) describe_progress(cluster, thread, state, wall_ms);
+    cluster->tolerance = cluster_leases_tolerance(thread, state);
+}
