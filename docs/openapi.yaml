@@ -1758,6 +1758,8 @@ paths:
         "200":
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "204":
+          description: "The node is a witness that a recovered cluster waits for, and has no record of"
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2487,7 +2489,6 @@ components:
         node: {"$ref": "#/components/schemas/Node"}
         oldest_index: {"type": "integer"}
         name: {"$ref": "#/components/schemas/Name"}
-        blob: {"$ref": "#/components/schemas/BlobRecord"}
         deployment: {"$ref": "#/components/schemas/Deployment"}
     Reply:
       type: object
@@ -2639,6 +2640,9 @@ components:
       properties:
         rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes"}
         format: {"type": "integer", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
+        lease_ms: {"type": "integer", "minimum": 2000, "maximum": 300000, "description": "The nodes’ lease. This and the next two take effect on a node with its next renewal; see `lease_settled`"}
+        max_outage_ms: {"type": "integer", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off"}
+        maintenance_ms: {"type": "integer", "minimum": 0, "maximum": 86400000, "description": "Begins a maintenance window of this length now, in place of any other; 0 ends it"}
     Placing:
       type: object
       required: ["name", "node", "reason", "nodes"]
@@ -2759,7 +2763,7 @@ components:
         modify_index: {"type": "integer"}
     Cluster:
       type: object
-      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "rebalance", "rebalancing", "next_server_id", "format", "known_format", "version", "libraft", "servers", "alarms"]
+      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "rebalance", "rebalancing", "next_server_id", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         era: {"type": "integer", "description": "Starts at 1 and increases with each recovery from an older copy. An `index`, `min_index` or `after` issued between the copy and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
@@ -2778,7 +2782,24 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits, lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
+        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "maintenance, two_servers, nodes_at_risk, lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
+        max_outage_ms: {"type": "integer", "description": "0: witnesses are off"}
+        maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "properties": {"duration_ms": {"type": "integer"}, "ends_at": {"type": "string", "format": "date-time"}}}
+        witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}
+        lease_pending: {"type": "array", "maxItems": 20, "description": "The first nodes that may hold a lease and have not applied the current settings. Only the leader knows; empty from another server", "items": {"type": "string"}}
+        lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is under way or awaited. null from a server that does not lead. A blocking query does not wait for this field, `lease_pending` or `tolerance`: poll"}
+        tolerance:
+          type: object
+          nullable: true
+          description: "What the cluster can survive in its present condition; null from a server that does not lead"
+          properties:
+            server_failures: {"type": "integer", "description": "How many more servers may fail without a loss of quorum"}
+            survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses"}
+            shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that ends the quorum can also stop the children of the remaining nodes"}
+            nodes_at_risk: {"type": "integer", "description": "How many nodes would stop their children in an outage"}
+            at_risk: {"type": "array", "maxItems": 20, "description": "The first of them", "items": {"type": "object", "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "Those that are down, or that it cannot reach", "items": {"type": "string"}}}}}
+            detail: {"type": "string", "description": "A human-readable summary"}
     Self:
       type: object
       properties:
@@ -3088,7 +3109,8 @@ components:
         spec_level: {"type": "integer", "minimum": 0, "default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
         uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
-        past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer"}}}
+        past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer"}, "terms": {"$ref": "#/components/schemas/LeaseTerms"}}}
+        witness: {"$ref": "#/components/schemas/Witness"}
     LiveChild:
       type: object
       required: ["name"]
@@ -3116,11 +3138,41 @@ components:
         stalled_ms: {"type": "integer", "description": "How long the agent's main loop has been stalled. From 3 s on, the node receives no new children"}
         waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest"}
         waited_ms: {"type": "integer"}
+        terms_version: {"type": "integer", "description": "The version of the lease terms that the agent has"}
+        terms_applied: {"type": "boolean", "description": "Its warden has them too, so that no earlier version is in effect on the node"}
+        witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "description": "Time since it last vouched, or since it started"}}}
+        unreachable: {"type": "integer", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`"}
+    Witness:
+      type: object
+      description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot"
+      properties:
+        name: {"type": "string"}
+        address: {"type": "string", "description": "Its UDP socket, a numeric host:port"}
+        key: {"type": "string", "description": "Its Ed25519 public key, in base64"}
+        confirmed_dead: {"type": "boolean", "nullable": true, "description": "By an operator, while a recovered cluster settles"}
+    LeaseTerms:
+      type: object
+      nullable: true
+      description: "The conditions under which nodes hold leases. A grant has them unless the agent has this version"
+      properties:
+        version: {"type": "integer", "nullable": true}
+        lease_ms: {"type": "integer"}
+        kill_budget_ms: {"type": "integer"}
+        renew_ms: {"type": "integer", "description": "The time between two renewals"}
+        max_outage_ms: {"type": "integer"}
+        maintenance_ms: {"type": "integer", "nullable": true, "description": "The length of the maintenance window; 0: there is none"}
+        maintenance_until: {"type": "integer", "nullable": true, "description": "Its end, in milliseconds since 1970"}
+        witnesses: {"type": "object", "nullable": true, "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
+        next_witnesses: {"type": "object", "nullable": true, "description": "During a change; a node then needs both sets to vouch", "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
+        longest: {"type": "object", "description": "The longest durations of all versions that a node may still hold", "properties": {"lease_ms": {"type": "integer"}, "maintenance_ms": {"type": "integer"}, "max_outage_ms": {"type": "integer"}}}
+        request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it"}
     LeaseGrant:
       type: object
       properties:
-        lease_ms: {"type": "integer"}
-        kill_budget_ms: {"type": "integer"}
+        duration_ms: {"type": "integer", "description": "Counted from when the request was sent"}
+        terms: {"$ref": "#/components/schemas/LeaseTerms"}
+        term: {"type": "integer", "description": "The leader’s Raft term"}
+        stamp_ms: {"type": "integer", "description": "The leader’s clock at the grant"}
         assignments_index: {"type": "integer"}
         leader: {"type": "string", "description": "The one of the servers that has granted it"}
         servers: {"type": "array", "items": {"type": "string"}}

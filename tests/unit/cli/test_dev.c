@@ -49,10 +49,11 @@ START_TEST(servers_and_agents_get_their_own_ports_and_files)
         "/d/agent-n4 --http 127.0.0.1:4732 --label zone=a --agent-pid-file "
         "/d/agent-n4.pid --warden-pid-file /d/warden-n4.pid");
     settings.servers = 1;
+    settings.election_ms = "900";
     expect_arguments(&settings, DEV_SERVER, 1,
                      "/bin/brood server --id 1 --data-dir /d/server-1 --http 127.0.0.1:4700 --raft "
                      "127.0.0.1:4701 --peer-secret-file /d/peer-secret --bootstrap-expect 1 "
-                     "--lease-ms 3000 --election-ms 200 --heartbeat-ms 20 --pid-file "
+                     "--lease-ms 3000 --election-ms 900 --heartbeat-ms 20 --pid-file "
                      "/d/server-1.pid");
 }
 END_TEST

@@ -142,6 +142,24 @@ START_TEST(what_another_server_says_of_itself_counts)
 }
 END_TEST
 
+START_TEST(warnings_are_not_problems_and_are_reported_once)
+{
+    message_autofree Brood__Cluster *cluster =
+        parse_cluster("{'answered_by':1,'tolerance':{'server_failures':1},"
+                      "'warnings':[{'code':'maintenance','detail':'on'}]}");
+    message_autofree Brood__Cluster *second =
+        parse_cluster("{'answered_by':2,'warnings':[{'code':'maintenance','detail':'on'},"
+                      "{'code':'lease_option_ignored','detail':'server 2'}]}");
+    struct status_server servers[] = {{1, cluster, NULL}, {2, second, NULL}};
+    g_autoptr(cJSON) status = status_judge(
+        &(struct status_known){.cluster = cluster, .servers = servers, .server_count = 2});
+    g_autofree char *warnings = cJSON_PrintUnformatted(json_member(status, "warnings"));
+    ck_assert(json_true(status, "ok"));
+    ck_assert_str_eq(warnings, "[\"on\",\"server 2\"]");
+    ck_assert_int_eq((int)json_number(json_member(status, "tolerance"), "server_failures"), 1);
+}
+END_TEST
+
 START_TEST(the_leader_s_alarms_are_not_repeated_as_its_own)
 {
     message_autofree Brood__Cluster *cluster =
@@ -190,6 +208,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, an_alarm_is_reported_once);
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
+    tcase_add_test(tests, warnings_are_not_problems_and_are_reported_once);
     tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);
     tcase_add_test(tests, each_alarm_of_a_server_has_its_own_advice);
     suite_add_tcase(suite, tests);

@@ -11,6 +11,10 @@ check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c
 tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/controlplane/test_tolerance
+tests_unit_controlplane_test_tolerance_SOURCES = tests/unit/controlplane/test_tolerance.c
+tests_unit_controlplane_test_tolerance_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/controlplane/test_raft_guard
 # The guard as a test may take it out: built again, instead of what is in the archive.
 GUARD_REMOVABLE = controlplane/consensus/raft_guard.c controlplane/consensus/raft_guard_disk.c \

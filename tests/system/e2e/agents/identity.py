@@ -18,7 +18,9 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
     for name in ("n1", "n9"):
         copy = os.path.join(cluster.directory, "copy-" + name)
         shutil.copytree(
-            os.path.join(cluster.data, "agent-n1"), copy, ignore=shutil.ignore_patterns("*.pid")
+            os.path.join(cluster.data, "agent-n1"),
+            copy,
+            ignore=shutil.ignore_patterns("*.pid", "*.sock"),
         )
         copies.append(Agent(cluster, name, copy, cluster.url()).start())
     try:

@@ -22,6 +22,7 @@ ABSENT = {"name": "77", "group": "nobody", "id": "d-99999", "sha256": "0" * 64, 
 # Described answers that the first scenario does not provoke, and what each would take. Any other
 # that it misses is a failure.
 NOT_PROVOKED = {
+    (204, "a recovery from a copy that lacks a witness"): "confirmNodeDead",
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
     (410, "more events than are kept"): "streamEvents",

@@ -31,7 +31,11 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
     done = cluster.run("status")
     expect_equal(
         (done.returncode, done.stdout),
-        (DONE, "all is well: 1 server, 2 nodes that are ready, 1 child\n"),
+        (
+            DONE,
+            "all is well: 1 server, 2 nodes that are ready, 1 child\n"
+            "The cluster has no server to spare. Children would survive an outage of the servers.\n",
+        ),
         "status",
     )
     cluster.put({"name": "crash", "command": ["/bin/false"]}, wait=None)
@@ -66,6 +70,7 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
     took = time.monotonic() - began
     os.kill(cluster.pid("server-1"), signal.SIGCONT)
     expect_equal((code, status["ok"]), (UNREACHABLE, False), "status while the server does not run")
+    expect("brood agent status" in status["notes"][0], f"no pointer to the nodes: {status}")
     expect(took < 2 + 8 * cluster.slow, f"it was given 2 s and took {took:.1f} s")
 
 

@@ -6,6 +6,7 @@ import re
 import socket
 import struct
 import subprocess
+import time
 
 from harness import call, expect, expect_equal, scenario, wait_until
 from programs import Program
@@ -223,6 +224,34 @@ def dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
     wait_until(
         "it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"], 20 * cluster.slow
     )
+
+
+@scenario(seconds=90, closed=True, servers=1, agents=2, lease_ms=4000)
+def dns_and_templates_keep_their_view_through_an_outage(cluster):
+    cluster.apply([replicas("web", 2)])
+    cluster.wait_all_running(2)
+    source, file = (pathlib.Path(cluster.directory, name) for name in ("in", "out"))
+    source.write_text("{{#group web}}{{name}} {{/group}}")
+    resolver = Resolver(cluster, cluster.port + 53)
+    reader(cluster, "template", "template", source, file)
+    wait_until("it is written", lambda: file.read_text() == "web-1 web-2 ", 20 * cluster.slow)
+    services, written = resolver.records("web.brood SRV"), file.stat().st_mtime_ns
+    expect_equal(len(services), 2, "services")
+
+    def unchanged():
+        expect_equal(resolver.records("web.brood SRV"), services, "services")
+        expect_equal(file.stat().st_mtime_ns, written, "the time of the file")
+
+    cluster.server(1).end()
+    end = time.monotonic() + 1.5 * cluster.lease_ms / 1000
+    while time.monotonic() < end:
+        unchanged()
+        time.sleep(0.2)
+    cluster.start()
+    cluster.wait_settled()
+    unchanged()
+    cluster.api("POST", "/v1/children/web-1/stop")
+    wait_until("it follows again", lambda: file.read_text() == "web-2 ", 20 * cluster.slow)
 
 
 TEMPLATE = """{{{{

@@ -1,0 +1,146 @@
+"""An operator's commands for leases and outages: cluster set, maintenance, nodes confirm-dead and
+agent status, and what brood status says of them."""
+
+import json
+import os
+import pathlib
+import signal
+import stat
+
+from harness import expect, expect_equal, process_alive, scenario, wait_until
+
+DONE, USAGE, TIMED_OUT = 0, 2, 7
+
+
+def run(cluster, *arguments, code=DONE):
+    done = cluster.run(*arguments, timeout=60)
+    expect_equal(done.returncode, code, f"exit code of {arguments}: {done.stdout} {done.stderr}")
+    return done.stdout + done.stderr
+
+
+def settings(cluster):
+    return cluster.api("GET", "/v1/cluster")
+
+
+def codes(cluster, kind):
+    return [item["code"] for item in settings(cluster)[kind]]
+
+
+def local_status(cluster, node):
+    directory = os.path.join(cluster.data, f"agent-{node}")
+    return json.loads(run(cluster, "-o", "json", "agent", "status", "--data-dir", directory))
+
+
+@scenario(servers=1, agents=2, seconds=90)
+def the_lease_settings_change_on_a_running_cluster(cluster):
+    pid = cluster.put(cluster.witness_spec("web"))["pid"]
+    before = settings(cluster)
+    expect_equal(before["witnesses"], ["n1", "n2"], "witnesses")
+    expect("request_key" not in json.dumps(before), "the request key is shown")
+    for field, value in (("lease_ms", 1999), ("max_outage_ms", -1), ("maintenance_ms", 86400001)):
+        problem = cluster.api("PATCH", "/v1/cluster", {"lease_ms": 9000, field: value}, status=(400,))
+        expect_equal(problem["field"], f"/{field}", "the field of the error")
+    expect_equal(settings(cluster)["lease_ms"], cluster.lease_ms, "the lease after refusals")
+    run(cluster, "cluster", "set", code=USAGE)
+
+    run(cluster, "cluster", "set", "--lease", "200s")
+    expect(local_status(cluster, "n2")["lease"]["remaining_ms"] > 100000, "n2 has the short lease")
+    expect("--lease-ms" in run(cluster, "status"), "status does not report the ignored option")
+    log = pathlib.Path(cluster.data, "server-1.log")
+    wait_until("the server logs it", lambda: "--lease-ms" in log.read_text(), 10 * cluster.slow)
+
+    run(cluster, "cluster", "set", "--lease", f"{cluster.lease_ms}ms", "--max-outage", "0")
+    left_ms = local_status(cluster, "n2")["lease"]["remaining_ms"]
+    expect(left_ms <= cluster.lease_ms, f"n2 still has {left_ms} ms")
+    expect_equal(
+        [(risk["name"], risk["cause"]) for risk in settings(cluster)["tolerance"]["at_risk"]],
+        [("n1", "witnesses_off"), ("n2", "witnesses_off")],
+        "nodes at risk",
+    )
+    expect_equal(codes(cluster, "warnings"), ["nodes_at_risk"], "warnings")
+    expect("brood_nodes_at_risk 2\n" in cluster.get("/metrics").text, "the metric")
+    expect_equal(cluster.child("web")["pid"], pid, "the child's pid")
+
+
+@scenario(servers=1, agents=2, restart=False, seconds=90)
+def maintenance_suspends_fence_and_failover_and_names_nodes_that_lack_it(cluster):
+    child = cluster.put(cluster.witness_spec("web"))
+    node = child["node"]
+    run(cluster, "maintenance", "on", code=USAGE)
+    run(cluster, "maintenance", "on", "--for", "10m")
+    expect("warning: maintenance is on" in run(cluster, "status"), "status has no warning")
+
+    agent = cluster.pid(f"agent-{node}")
+    os.kill(agent, signal.SIGSTOP)
+    try:
+        cluster.wait_state("web", "unknown", seconds=30)
+        said = run(
+            cluster, "maintenance", "off", "--timeout", f"{cluster.lease_ms}ms", code=TIMED_OUT
+        )
+        expect(said.strip().endswith(node), f"the node is not named: {said}")
+        expect_equal(cluster.node(node)["state"], "silent", "the node after 1.5 leases")
+        expect(process_alive(child["pid"]), "the child was fenced")
+    finally:
+        if process_alive(agent):
+            os.kill(agent, signal.SIGCONT)
+    cluster.wait_settled()
+    expect_equal(cluster.wait_state("web", "running")["pid"], child["pid"], "the child's pid")
+
+    cluster.api("PATCH", "/v1/cluster", {"maintenance_ms": 500})
+    wait_until(
+        "the window ends by itself",
+        lambda: run(cluster, "maintenance") == "maintenance is off\n",
+        20 * cluster.slow,
+        0.1,
+    )
+
+
+@scenario(servers=2, agents=1, lease_ms=3000, restart=False, seconds=90)
+def the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(cluster):
+    cluster.wait_settled()
+    expect("two_servers" in codes(cluster, "warnings"), "two servers get no warning")
+    cluster.kill_node("n1")
+    wait_until(
+        "the alarm", lambda: "lease_unconfirmed" in codes(cluster, "alarms"), 30 * cluster.slow, 0.1
+    )
+    said = run(cluster, "status", code=1)
+    expect("brood nodes confirm-dead n1" in said, f"status does not name the command: {said}")
+    run(cluster, "nodes", "confirm-dead", "n1", "--reason", "it is off")
+    expect_equal(cluster.node("n1")["state"], "lost", "the node")
+    wait_until("the alarm ends", lambda: "lease_unconfirmed" not in codes(cluster, "alarms"))
+
+
+@scenario(closed=True, servers=1, agents=2, lease_ms=4000, seconds=90)
+def a_node_shows_its_lease_and_children_without_a_server(cluster):
+    child = cluster.put(cluster.witness_spec("web"))
+    node = child["node"]
+    directory = os.path.join(cluster.data, f"agent-{node}")
+    mode = stat.S_IMODE(os.stat(os.path.join(directory, "status.sock")).st_mode)
+    expect_equal(mode, 0o600, "the socket's mode")
+
+    def in_state(state):
+        def found():
+            status = local_status(cluster, node)
+            return status if status["lease"]["state"] == state else None
+
+        return wait_until(f"the lease is {state}", found, 20 * cluster.slow, 0.1)
+
+    in_state("granted")
+    cluster.server(1).end()
+    cluster.environment = {}  # no token, and no certificate
+    status = in_state("extended")
+    expect_equal(
+        [(one["name"], one["state"], one["pid"]) for one in status["children"]],
+        [("web", "running", child["pid"])],
+        "children",
+    )
+    text = run(cluster, "agent", "status", "--data-dir", directory)
+    expect("extended by witnesses" in text and "2 of 2 reached" in text and "web" in text, text)
+
+    cluster.kill_node("n2" if node == "n1" else "n1")
+    in_state("ended")
+    wait_until(
+        "the fenced child is not shown as running",
+        lambda: all(one["state"] != "running" for one in local_status(cluster, node)["children"]),
+    )
+    run(cluster, "agent", "status", "--data-dir", cluster.directory, code=1)
