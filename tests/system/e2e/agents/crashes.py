@@ -9,6 +9,7 @@ import subprocess
 import time
 
 from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
+from programs import Program
 
 
 def witnesses(cluster, count, *options, **fields):
@@ -510,11 +511,16 @@ def a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
 
 
 @scenario(servers=1, agents=2, restart=False, seconds=60)
-def a_leave_that_cannot_be_written_down_is_not_told(cluster):
-    """With the old lease still on its disk the agent's successor could start what others run by
-    then: the names wait for the lease's end."""
-    cluster.apply([cluster.witness_spec("w", "beat=50", count=4)])
+def after_a_leave_that_cannot_be_written_down_the_next_agent_starts_nothing(cluster):
+    """Its records still name children that run elsewhere by then, but it inherits no lease."""
+    cluster.apply(
+        [
+            cluster.witness_spec(name, "beat=50", count=2, partition=name)
+            for name in ("fence", "hold")
+        ]
+    )
     cluster.wait_all_running(4)
+    command = command_beside(cluster, "warden-n1")
     agent, warden = cluster.pid("agent-n1"), cluster.pid("warden-n1")
     _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
@@ -525,24 +531,25 @@ def a_leave_that_cannot_be_written_down_is_not_told(cluster):
         20 * cluster.slow,
         0.05,
     )
-    expect(
-        cluster.node("n1")["state"] != "left",
-        "the leave was told, though it could not be written down",
-    )
-    wait_until(
-        "its lease has ended",
-        lambda: cluster.node("n1")["state"] == "lost",
-        10 * cluster.slow,
-        0.05,
-    )
     wait_until(
         "all run elsewhere",
-        lambda: all(
-            child["state"] == "running" and child["node"] == "n2" for child in cluster.children()
-        ),
+        lambda: len(cluster.children("state=running&node=n2")) == 4,
         10 * cluster.slow,
         0.05,
     )
+
+    def starts_on_n1():
+        logs = cluster.witness_logs().values()
+        return [line for log in logs for line in log if (line[0], line[4]) == ("start", "n1")]
+
+    before = starts_on_n1()
+    cluster.kill("server-1")
+    successor = Program(cluster, "successor", command).start()
+    try:
+        wait_until("it has begun", lambda: " hello " in successor.log_text(), 10 * cluster.slow)
+        assert_stays("starts on n1", starts_on_n1, 1.5, equal_to=before)
+    finally:
+        successor.stop()
 
 
 @scenario(servers=1, agents=1, restart=False)

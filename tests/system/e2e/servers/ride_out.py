@@ -73,7 +73,7 @@ def children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     """With three nodes every witness is needed, so neither of the restarts may cost its vote."""
     unhealthy = os.path.join(cluster.directory, "unhealthy-")  # followed by a fencing token
     health = {
-        "type": "command",
+        "type": "exec",
         "command": ["/bin/sh", "-c", f"[ ! -e {unhealthy}$BROOD_FENCE ]"],
         "interval_ms": 200,
         "timeout_ms": 10000,
@@ -100,6 +100,8 @@ def children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     expect_running(cluster, pids)
     wait_renewer(cluster, RENEWED, "n1", "n2", "n3")
     expect_alive(pids, 0.5)
+    warden = cluster.kill("warden-n3", signal.SIGTERM)  # not the process that the cluster started
+    wait_until("n3 has left", lambda: not process_alive(warden), 15 * cluster.slow)
 
 
 @scenario(closed=True, servers=1, agents=4)
