@@ -28,6 +28,8 @@ struct raft_guard_hooks {
     /* A snapshot of this server's own, or one from the leader, is on the disk (status 0), or could
      * not be written. */
     void (*snapshot_put)(void *data, int status);
+    /* For how many milliseconds the loop has been busy in its current turn. */
+    uint64_t (*turn_ms)(void *data);
 };
 
 struct raft_guard;

@@ -1,8 +1,9 @@
 /* raft_guard_catch_up.c — a follower that comes back: what it is sent, and when it has caught up.
  *
- * It hears its leader at once. But it responds to nobody while it applies what it has missed, so a
- * majority that needs it may lose its leader. Whoever restarts one server after the other must wait
- * until that is over.
+ * It hears its leader at once, and applies what it has missed a part at a time, so that it keeps
+ * responding. But its state is old meanwhile, and if it were elected it would have to apply the
+ * rest before it could serve. Whoever restarts one server after the other must wait until that is
+ * over.
  *
  * The end is found as for a new server (Ongaro, "Consensus", 4.2.1): in each lap the follower
  * applies what it knew to be committed at the lap's start, and a lap must be shorter than the
@@ -48,6 +49,18 @@ void raft_guard_catch_up_tick(struct raft_guard *guard)
     raft_time took_ms = guard->io->time(guard->io) - catch_up->began_ms;
     begin_lap(guard,
               took_ms < guard->raft->election_timeout ? catch_up->laps_left - 1 : SHORT_LAPS);
+}
+
+/* libraft applies entries in one loop, up to its commit index. Lowering that index to the entry in
+ * hand ends the loop, with the same result as if the leader had sent the lower index. The leader's
+ * next message raises it again, and after a heartbeat's interval that message is due. */
+void raft_guard_catch_up_applied(struct raft_guard *guard)
+{
+    struct raft *raft = guard->raft;
+    raft_index index = raft->last_applied + 1; /* libraft counts it afterwards */
+    if (raft->state != RAFT_FOLLOWER || index >= raft->commit_index) return;
+    if (guard->hooks.turn_ms && guard->hooks.turn_ms(guard->hooks.data) >= raft->heartbeat_timeout)
+        raft->commit_index = index;
 }
 
 bool raft_guard_is_catching_up(const struct raft_guard *guard)

@@ -329,6 +329,7 @@ static int guard_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buffe
     int status = guard->machine->apply(guard->machine, buffer, result);
     if (status != 0)
         raft_guard_freeze(guard, "an entry of the log cannot be applied", why_refused(status));
+    else raft_guard_catch_up_applied(guard);
     return status;
 }
 

@@ -129,9 +129,10 @@ void raft_guard_reads_respond(struct raft_guard *guard);
 void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *address);
 
 /* raft_guard_catch_up.c: before libraft sees a message; after each tick; on a leader, before
- * libraft sees a rejection. */
+ * libraft sees a rejection; after the state machine has applied an entry. */
 void raft_guard_catch_up_receive(struct raft_guard *guard, const struct raft_message *message);
 void raft_guard_catch_up_tick(struct raft_guard *guard);
 void raft_guard_catch_up_aim(struct raft_guard *guard, const struct raft_message *message);
+void raft_guard_catch_up_applied(struct raft_guard *guard);
 
 #endif

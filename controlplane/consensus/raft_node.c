@@ -84,6 +84,14 @@ static void node_installing(void *data, uint64_t term, uint64_t index)
         g_warning("the installation of a snapshot could not be noted: %s", error->message);
 }
 
+/* The loop's own time stands still during a turn. */
+static uint64_t node_turn_ms(void *data)
+{
+    const struct raft_node *node = data;
+    uint64_t now_ms = uv_hrtime() / 1000000;
+    return now_ms - MIN(uv_now(node->loop), now_ms);
+}
+
 struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node)
 {
     return (struct fsm_hooks){.data = node,
@@ -102,7 +110,8 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
                                      .changed = node_changed,
                                      .frozen = node_frozen,
                                      .installing = node_installing,
-                                     .snapshot_put = raft_node_snapshot_put};
+                                     .snapshot_put = raft_node_snapshot_put,
+                                     .turn_ms = node_turn_ms};
 }
 
 /* ---- notifying the followers of what is committed, before the next heartbeat would */
@@ -482,6 +491,11 @@ bool raft_node_is_catching_up(const struct raft_node *node)
 uint64_t raft_node_term(const struct raft_node *node)
 {
     return node->raft.current_term;
+}
+
+uint64_t raft_node_last_raft_index(const struct raft_node *node)
+{
+    return node->closing ? 0 : raft_last_index((struct raft *)&node->raft);
 }
 
 uint64_t raft_node_commit_raft_index(const struct raft_node *node)

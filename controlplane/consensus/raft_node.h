@@ -110,6 +110,7 @@ bool raft_node_is_ready(const struct raft_node *node);
  * A majority cannot rely on it. */
 bool raft_node_is_catching_up(const struct raft_node *node);
 uint64_t raft_node_term(const struct raft_node *node);
+uint64_t raft_node_last_raft_index(const struct raft_node *node);
 uint64_t raft_node_commit_raft_index(const struct raft_node *node);
 /* The leader's id; 0: unknown. */
 uint64_t raft_node_leader(const struct raft_node *node, char *address, size_t size_max);

@@ -20,6 +20,9 @@ static int machine_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer,
     if (machine->fail_apply) return RAFT_MALFORMED;
     ck_assert_uint_lt(machine->count, VALUES_MAX);
     memcpy(&machine->values[machine->count++], buffer->base, sizeof(uint64_t));
+    if (machine->turn_began != raft_fixture_time(&fixture)) machine->turn_ms = 0;
+    machine->turn_began = raft_fixture_time(&fixture);
+    machine->turn_ms += machine->apply_ms;
     *result = NULL;
     return 0;
 }
@@ -154,6 +157,11 @@ static void note_installing(void *data, uint64_t term, uint64_t index)
     wires[(uintptr_t)data].installing = index;
 }
 
+static uint64_t turn_ms(void *data)
+{
+    return machines[(uintptr_t)data].turn_ms;
+}
+
 struct raft *raft_of(unsigned i)
 {
     return raft_fixture_get(&fixture, i);
@@ -177,8 +185,10 @@ static void wire_up(unsigned i)
 
 static void guard_up(unsigned i)
 {
-    struct raft_guard_hooks hooks = {
-        .data = (void *)(uintptr_t)i, .frozen = note_frozen, .installing = note_installing};
+    struct raft_guard_hooks hooks = {.data = (void *)(uintptr_t)i,
+                                     .frozen = note_frozen,
+                                     .installing = note_installing,
+                                     .turn_ms = turn_ms};
     guards[i] = raft_guard_new(raft_of(i), &fixture.servers[i].io, &hooks);
 }
 

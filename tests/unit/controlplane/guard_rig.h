@@ -23,6 +23,9 @@ struct machine {
     uint64_t count;
     bool restored;
     bool fail_apply, fail_restore;
+    unsigned apply_ms; /* what each entry adds to the loop's turn, but not to the clock */
+    uint64_t turn_ms;  /* of the turn that began at `turn_began` */
+    raft_time turn_began;
 };
 
 /* What lies below the guard: the fixture's disk and network, which the test makes fail, and

@@ -209,6 +209,53 @@ START_TEST(a_follower_that_comes_back_lets_a_new_leader_commit)
 }
 END_TEST
 
+START_TEST(a_follower_applies_what_it_missed_in_short_turns_and_responds_between_them)
+{
+    open_following(3);
+    end_follower(0, 2);
+    for (uint64_t value = 1; value <= 40; value++)
+        ck_assert_int_eq(write_value(0, value, NULL), 0);
+    pass(500);
+    machines[2].apply_ms = TICK_MS / 4;
+    start_follower(0, 2);
+    raft_time end = raft_fixture_time(&fixture) + 5000;
+    while (machines[2].count < 40) {
+        uint64_t applied = machines[2].count;
+        unsigned results = wires[2].results;
+        raft_fixture_step(&fixture);
+        ck_assert_uint_le(machines[2].count, applied + 4);
+        ck_assert(machines[2].count == applied || wires[2].results > results);
+        ck_assert_uint_lt(raft_fixture_time(&fixture), end);
+    }
+    ck_assert_mem_eq(machines[2].values, machines[0].values, sizeof machines[0].values);
+    close_cluster();
+}
+END_TEST
+
+START_TEST(a_follower_that_is_elected_applies_the_rest)
+{
+    open_following(3);
+    end_follower(0, 1);
+    for (uint64_t value = 1; value <= 40; value++)
+        ck_assert_int_eq(write_value(0, value, NULL), 0);
+    pass(500);
+    machines[1].apply_ms = TICK_MS;
+    start_follower(0, 1);
+    ck_assert(
+        raft_fixture_step_until_applied(&fixture, 1, raft_last_applied(raft_of(1)) + 1, 3000));
+    raft_fixture_kill(&fixture, 0);
+    raft_set_election_timeout(raft_of(2), 60000);
+    pass(100);
+    raft_guard_forget_leader(guards[2]);
+    ck_assert_uint_lt(machines[1].count, 40);
+    await_leader(1);
+    pass(500);
+    ck_assert(raft_guard_is_ready(guards[1]));
+    ck_assert_mem_eq(machines[1].values, machines[0].values, sizeof machines[0].values);
+    close_cluster();
+}
+END_TEST
+
 void add_catch_up_tests(Suite *suite)
 {
     TCase *tests = tcase_create("catching up");
@@ -221,5 +268,8 @@ void add_catch_up_tests(Suite *suite)
     tcase_add_test(tests, a_follower_that_comes_back_lets_a_new_leader_commit);
     tcase_add_test(tests, a_follower_that_has_started_is_catching_up_for_a_moment);
     tcase_add_test(tests, a_former_leader_with_an_uncommitted_batch_catches_up_at_once);
+    tcase_add_test(tests,
+                   a_follower_applies_what_it_missed_in_short_turns_and_responds_between_them);
+    tcase_add_test(tests, a_follower_that_is_elected_applies_the_rest);
     suite_add_tcase(suite, tests);
 }
