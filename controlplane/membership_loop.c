@@ -11,6 +11,7 @@ struct membership_loop {
     void *data;
     unsigned pause;              /* ticks to skip */
     struct membership_step step; /* under way */
+    uint64_t removal_raft_index; /* the last entry when a removal became due; 0: none is due */
 };
 
 /* What a decision is made from; the view points into it. */
@@ -62,6 +63,15 @@ bool membership_loop_admit(struct raft_node *node, uint64_t id, uint64_t replace
     read_members(node, &members);
     return removing ? membership_may_remove(&members.view, id, fault)
                     : membership_may_replace(&members.view, id, replaces, fault);
+}
+
+uint64_t membership_loop_awaited_voter(const struct raft_node *node, uint64_t id,
+                                       uint64_t raft_index)
+{
+    struct members members;
+    uint64_t last = raft_node_last_raft_index(node);
+    read_members(node, &members);
+    return membership_awaited_voter(&members.view, id, last - MIN(raft_index, last));
 }
 
 static const char *step_name(enum membership_action action)
@@ -117,6 +127,20 @@ static bool begin_step(struct membership_loop *loop, struct raft_node *node)
     return false;
 }
 
+/* The request was checked too, but the removal may have waited since for a server to return. */
+static bool awaits_voter(struct membership_loop *loop, const struct raft_node *node,
+                         struct membership_step next)
+{
+    if (next.action == MEMBERSHIP_REMOVE || next.action == MEMBERSHIP_HAND_OVER) {
+        uint64_t id = next.action == MEMBERSHIP_REMOVE ? next.id : raft_node_id(node);
+        if (loop->removal_raft_index == 0)
+            loop->removal_raft_index = raft_node_last_raft_index(node);
+        if (membership_loop_awaited_voter(node, id, loop->removal_raft_index) != 0) return true;
+    }
+    loop->removal_raft_index = 0;
+    return false;
+}
+
 void membership_loop_tick(struct membership_loop *loop, struct raft_node *node)
 {
     struct members members;
@@ -127,7 +151,7 @@ void membership_loop_tick(struct membership_loop *loop, struct raft_node *node)
     if (!raft_node_can_change(node)) return;
     read_members(node, &members);
     struct membership_step next = membership_next(&members.view);
-    if (next.action == MEMBERSHIP_NOTHING) return;
+    if (awaits_voter(loop, node, next) || next.action == MEMBERSHIP_NOTHING) return;
     loop->step = next;
     if (begin_step(loop, node))
         g_message("server %" G_GUINT64_FORMAT " %s", next.id, step_name(next.action));

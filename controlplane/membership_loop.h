@@ -20,5 +20,8 @@ void membership_loop_tick(struct membership_loop *loop, struct raft_node *node);
  * that is about to be proposed. */
 bool membership_loop_admit(struct raft_node *node, uint64_t id, uint64_t replaces, bool removing,
                            struct fault *fault);
+/* As membership_awaited_voter, for the entry at `raft_index`, which the log must have. */
+uint64_t membership_loop_awaited_voter(const struct raft_node *node, uint64_t id,
+                                       uint64_t raft_index);
 
 #endif

@@ -15,6 +15,7 @@
 /* Writes that have waited this long, as for a slow disk, need few commits more than short turns. */
 #define BEHIND_MS 250
 #define QUORUM_TIMEOUT_MS 10000
+#define TRIAL_TIMEOUT_MS 2000 /* for the remaining voters to confirm the removal of a server */
 /* Renewals alone cost a round of heartbeats at most once in a hundredth of the lease, within these
  * bounds. The wait also delays the end of a lost node's lease. */
 #define RENEWAL_GAP_MIN_MS 50
@@ -40,15 +41,15 @@ struct proposals {
     uint64_t renewed_at_ms;
     uint64_t proposer, next_sequence; /* mark the entries of this process */
     bool stopped;
-    GQueue writes, trials;     /* that wait for the next batch */
+    GQueue writes;             /* that wait for the next batch */
+    GQueue trials;             /* and writes that remove a server: they wait for their entry */
     GQueue barriers, renewals; /* that wait for the next read of Raft */
     GQueue confirming;         /* of both kinds: they wait for the read under way */
 
     struct operation *batch[BATCH_MAX]; /* in flight, by sequence - batch_first; NULL: completed */
     uint64_t batch_first;
     size_t batch_count;
-    GQueue applied;      /* of the batch, until finish_applied */
-    GQueue batch_trials; /* completed when the batch is over */
+    GQueue applied; /* of the batch, until finish_applied */
 };
 
 /* ---- any thread */
@@ -190,6 +191,13 @@ static bool is_leader(const struct proposals *proposals)
     return proposals->node != NULL && raft_node_role(proposals->node) == RAFT_NODE_LEADER;
 }
 
+/* The server that the operation takes out of the cluster; 0: none. */
+static uint64_t removed_server(const struct operation *operation)
+{
+    return operation->command_kind == BROOD__COMMAND__KIND_REMOVE_SERVER ? operation->server_id
+                                                                         : operation->replaces_id;
+}
+
 static void collect_one(struct proposals *proposals, const struct server_status *status,
                         struct operation *operation)
 {
@@ -203,10 +211,11 @@ static void collect_one(struct proposals *proposals, const struct server_status 
         refuse(operation, FAULT_NO_LEADER, NOT_LEADING);
     } else if (operation->kind == OPERATION_RENEWAL) {
         g_queue_push_tail_link(&proposals->renewals, &operation->link);
-    } else if (operation->kind != OPERATION_WRITE) {
-        g_queue_push_tail_link(&proposals->trials, &operation->link);
-    } else if (operation->entry == NULL) {
+    } else if (operation->kind == OPERATION_WRITE && operation->entry == NULL) {
         refuse(operation, FAULT_TOO_LARGE, "the request is too large for one log entry");
+    } else if (operation->kind == OPERATION_TRIAL || removed_server(operation) != 0) {
+        operation->raft_index = raft_node_last_raft_index(proposals->node) + 1;
+        g_queue_push_tail_link(&proposals->trials, &operation->link);
     } else if (!disk_level_admits(status->disk.level, operation->command_kind)) {
         char why[256];
         server_status_describe_disk(&status->disk, why, sizeof why);
@@ -236,18 +245,46 @@ void proposals_collect(struct proposals *proposals)
         collect_one(proposals, &status, pop(&incoming));
 }
 
-/* Any entry that is proposed after a trial came serves as its barrier. */
-static void attach_trials(struct proposals *proposals)
-{
-    while (proposals->trials.length > 0)
-        g_queue_push_tail_link(&proposals->batch_trials, &pop(&proposals->trials)->link);
-}
-
 static bool admit_server(const struct proposals *proposals, struct operation *operation)
 {
     bool removing = operation->command_kind == BROOD__COMMAND__KIND_REMOVE_SERVER;
     return membership_loop_admit(proposals->node, operation->server_id, operation->replaces_id,
                                  removing, &operation->result.fault);
+}
+
+/* False: it is too early to say. Otherwise the operation's fault says whether it has passed. */
+static bool decide_trial(const struct proposals *proposals, struct operation *trial)
+{
+    if (raft_node_commit_raft_index(proposals->node) < trial->raft_index) return false;
+    if (!admit_server(proposals, trial)) return true;
+    uint64_t id = removed_server(trial);
+    const Brood__ServerRecord *server = state_find_server(raft_node_state(proposals->node), id);
+    if (server == NULL || server->leaving) return true; /* nothing more is removed */
+    uint64_t awaited = membership_loop_awaited_voter(proposals->node, id, trial->raft_index);
+    if (awaited == 0) return true;
+    if (clock_boot_ms() < trial->queued_ms + TRIAL_TIMEOUT_MS) return false;
+    fault_set(&trial->result.fault, FAULT_CONFLICT, "",
+              "without server %" G_GUINT64_FORMAT " the cluster would depend on server "
+              "%" G_GUINT64_FORMAT
+              ", which is down or still catching up; try again when it is ready",
+              id, awaited);
+    trial->result.fault.retryable = true;
+    return true;
+}
+
+static void flush_trials(struct proposals *proposals)
+{
+    while (proposals->trials.length > 0 &&
+           decide_trial(proposals, g_queue_peek_head(&proposals->trials))) {
+        struct operation *trial = pop(&proposals->trials);
+        bool passed = trial->result.fault.code == FAULT_NONE;
+        if (passed && trial->kind == OPERATION_WRITE) {
+            g_queue_push_head_link(&proposals->writes, &trial->link);
+            return; /* the next trial must see its effect */
+        }
+        if (passed) trial->result.revision = state_revision(raft_node_state(proposals->node));
+        finish(trial);
+    }
 }
 
 static void propose_batch(struct proposals *proposals)
@@ -277,10 +314,8 @@ static void propose_batch(struct proposals *proposals)
     }
     proposals->batch_count = count;
     if (count == 0) return;
-    attach_trials(proposals);
-    if (raft_node_propose(proposals->node, entries, sizes, count)) return;
-    refuse_batch(proposals, FAULT_NO_LEADER, NOT_LEADING);
-    refuse_all(&proposals->batch_trials, FAULT_NO_LEADER, NOT_LEADING);
+    if (!raft_node_propose(proposals->node, entries, sizes, count))
+        refuse_batch(proposals, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 static void on_gap(uv_timer_t *timer)
@@ -300,11 +335,13 @@ static bool renewals_are_due(struct proposals *proposals)
     return now_ms >= due_ms;
 }
 
+/* Any entry that is proposed after a trial came serves it; without writes that is a barrier. */
 static void propose_barrier(struct proposals *proposals)
 {
-    attach_trials(proposals);
+    const struct operation *newest = g_queue_peek_tail(&proposals->trials);
+    if (newest == NULL || newest->raft_index <= raft_node_last_raft_index(proposals->node)) return;
     if (!raft_node_barrier(proposals->node))
-        refuse_all(&proposals->batch_trials, FAULT_NO_LEADER, NOT_LEADING);
+        refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 /* False: the read is still under way. */
@@ -351,8 +388,9 @@ void proposals_flush(struct proposals *proposals)
         return;
     }
     if (!raft_node_is_ready(proposals->node) || raft_node_batch_in_flight(proposals->node)) return;
+    flush_trials(proposals);
     if (proposals->writes.length > 0) propose_batch(proposals);
-    else if (proposals->trials.length > 0) propose_barrier(proposals);
+    else propose_barrier(proposals);
 }
 
 void proposals_wake(struct proposals *proposals)
@@ -381,13 +419,7 @@ void proposals_batch_over(struct proposals *proposals, bool lost)
     refuse_batch(
         proposals, FAULT_UNKNOWN_OUTCOME,
         "leadership was lost while this was being replicated; it may or may not have happened");
-    if (lost) refuse_all(&proposals->batch_trials, FAULT_NO_LEADER, NOT_LEADING);
-    while (proposals->batch_trials.length > 0) {
-        struct operation *trial = pop(&proposals->batch_trials);
-        if (admit_server(proposals, trial))
-            trial->result.revision = state_revision(raft_node_state(proposals->node));
-        finish(trial);
-    }
+    if (lost) refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
 }
 
 static bool is_overdue(const struct operation *operation, uint64_t now_ms)
@@ -409,7 +441,6 @@ void proposals_expire(struct proposals *proposals)
     expire_queue(&proposals->barriers, now_ms);
     expire_queue(&proposals->renewals, now_ms);
     expire_queue(&proposals->confirming, now_ms);
-    expire_queue(&proposals->batch_trials, now_ms);
     for (size_t i = 0; i < proposals->batch_count; i++) {
         if (!is_overdue(proposals->batch[i], now_ms)) continue;
         refuse(g_steal_pointer(&proposals->batch[i]), FAULT_UNKNOWN_OUTCOME,
@@ -469,7 +500,7 @@ void proposals_stop(struct proposals *proposals)
 
 bool proposals_is_idle(const struct proposals *proposals)
 {
-    return proposals->batch_count == 0 && proposals->batch_trials.length == 0 &&
+    return proposals->batch_count == 0 &&
            (proposals->node == NULL || !raft_node_batch_in_flight(proposals->node));
 }
 

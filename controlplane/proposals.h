@@ -24,6 +24,7 @@ struct operation {
     size_t entry_size, changes;
     Brood__Command__KindCase command_kind;
     uint64_t server_id, replaces_id; /* that it adds or removes; 0: none */
+    uint64_t raft_index;             /* of the first entry after it came, if it is a trial */
     /* Of a renewal: */
     struct lease_renewal renewal;
 };
@@ -42,8 +43,9 @@ void proposals_barrier(struct proposals *proposals, struct operation *operation)
  * again. Any thread. */
 void proposals_renew(struct proposals *proposals, struct operation *operation, const char *node,
                      const Brood__LeaseRequest *request);
-/* For a dry run of AddServer or RemoveServer: after such an entry, says whether the quorum would
- * allow it, which the state alone cannot. Any thread. */
+/* For a dry run of AddServer or RemoveServer: after the next entry, says whether the quorum would
+ * allow it, which the state alone cannot. A write that removes a server passes the same trial
+ * first. Any thread. */
 void proposals_try_membership(struct proposals *proposals, struct operation *operation,
                               const Brood__Command *command);
 /* The length of the queue. Any thread. */

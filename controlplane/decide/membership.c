@@ -48,6 +48,20 @@ static bool keeps_quorum(const struct membership_view *view, uint64_t id)
     return !is_voter(view, id) || (voters > 0 && live > voters / 2);
 }
 
+uint64_t membership_awaited_voter(const struct membership_view *view, uint64_t id, uint64_t since)
+{
+    unsigned voters = 0, confirmed = 0;
+    uint64_t awaited = 0;
+    for (size_t i = 0; i < view->peer_count; i++) {
+        const struct membership_peer *peer = &view->peers[i];
+        if (peer->role != MEMBERSHIP_VOTER || peer->id == id) continue;
+        voters++;
+        if (peer->id == view->self || (peer->reachable && peer->behind <= since)) confirmed++;
+        else if (awaited == 0 || peer->reachable) awaited = peer->id;
+    }
+    return !is_voter(view, id) || confirmed > voters / 2 ? 0 : awaited;
+}
+
 /* A voter that does not respond and is to stay; 0: none. */
 static uint64_t find_silent_voter(const struct membership_view *view)
 {

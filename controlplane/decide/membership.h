@@ -63,4 +63,10 @@ bool membership_may_replace(const struct membership_view *view, uint64_t id, uin
                             struct fault *fault);
 bool membership_may_remove(const struct membership_view *view, uint64_t id, struct fault *fault);
 
+/* A server that has died counts as reachable for an election timeout, and one that has returned may
+ * take long to store the log. So a voter is removed only when a majority of the others has stored
+ * an entry that is newer than the decision. `since` entries have been appended after that one.
+ * Returns a voter that the removal of `id` still waits for, or 0. */
+uint64_t membership_awaited_voter(const struct membership_view *view, uint64_t id, uint64_t since);
+
 #endif

@@ -147,6 +147,22 @@ START_TEST(a_live_one_stays_when_too_few_would_answer)
 }
 END_TEST
 
+START_TEST(a_removal_waits_until_a_majority_of_the_others_has_stored_the_entry)
+{
+    peers[2].behind = 3; /* it has just died, or is catching up */
+    ck_assert_uint_eq(membership_awaited_voter(&view, 2, 2), 3);
+    ck_assert_uint_eq(membership_awaited_voter(&view, 1, 2), 3);
+    ck_assert_uint_eq(membership_awaited_voter(&view, 3, 2), 0);
+    ck_assert_uint_eq(membership_awaited_voter(&view, 2, 3), 0); /* it lacks only later ones */
+    view.server_count = view.peer_count = 5;
+    ck_assert_uint_eq(membership_awaited_voter(&view, 2, 2), 0); /* three of four */
+    peers[3].reachable = false;
+    ck_assert_uint_eq(membership_awaited_voter(&view, 2, 2), 3);
+    peers[1].role = MEMBERSHIP_STANDBY;
+    ck_assert_uint_eq(membership_awaited_voter(&view, 2, 2), 0);
+}
+END_TEST
+
 START_TEST(the_last_one_stays)
 {
     view.server_count = view.peer_count = 1;
@@ -288,6 +304,7 @@ int main(void)
     suite_add_tcase(suite, steps);
     tcase_add_checked_fixture(asked, set_up, NULL);
     tcase_add_test(asked, a_live_one_stays_when_too_few_would_answer);
+    tcase_add_test(asked, a_removal_waits_until_a_majority_of_the_others_has_stored_the_entry);
     tcase_add_test(asked, the_last_one_stays);
     tcase_add_test(asked, one_change_at_a_time);
     tcase_add_test(asked, an_announced_one_is_in_nobodys_way);

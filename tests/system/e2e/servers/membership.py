@@ -154,6 +154,26 @@ def servers_join_and_leave_while_others_write(cluster):
         writers.finish(left)
 
 
+@scenario(servers=3, agents=1)
+def no_live_server_is_removed_just_after_another_has_died(cluster):
+    """The leader still counts the dead one as reachable."""
+    leader = cluster.wait_leader()
+    dead, live = (number for number in (1, 2, 3) if number != leader)
+    wait_voters(cluster.server(leader), (1, 2, 3))
+    cluster.server(dead).end()
+
+    def request_removal():
+        status = cluster.server(leader).api("DELETE", f"/v1/cluster/servers/{live}", timeout=15)[0]
+        return status if status in (202, 409) else None
+
+    expect_equal(wait_until("a decision", request_removal, 30 * cluster.slow), 409, "the removal")
+    cluster.put(cluster.witness_spec("web"))
+    cluster.server(dead).start()
+    remove(cluster.server(leader), live)
+    wait_voters(cluster.server(leader), (leader, dead))
+    wait_removed(cluster.server(live))
+
+
 @scenario(servers=1, agents=1, seconds=120)
 def a_dead_server_is_replaced_in_one_command(cluster):
     """Its id and its place are refused before, and its directory ends by itself after."""
