@@ -40,10 +40,10 @@ static void log_level(const struct disk_state *state, enum disk_level before)
         g_message("the disk has room again: %.1f MiB", (double)state->free_bytes / MIB);
         return;
     }
-    g_warning("the disk has %.1f MiB left, and %.1f MiB are kept free: %s are refused while this "
-              "server leads",
-              (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB,
-              state->level == DISK_LOW ? "writes" : "all changes but those of the servers");
+    g_warning(
+        "the disk has %.1f MiB left, and %.1f MiB are kept free: writes are refused while this "
+        "server leads",
+        (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB);
 }
 
 /* If statvfs failed, the level stays as it was. */

@@ -51,11 +51,9 @@ bool server_status_reaches(struct status_board *board, uint64_t id)
 void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size)
 {
     g_snprintf(text, text_size,
-               "this server's disk has %.1f MiB left, and %.1f MiB are kept free for leases and "
-               "what keeps the cluster going: %s until there is room",
-               (double)disk->free_bytes / 1048576.0, (double)disk->reserve_bytes / 1048576.0,
-               disk->level == DISK_SCARCE ? "nothing is changed but the servers"
-                                          : "writes are refused");
+               "this server's disk has %.1f MiB left, and %.1f MiB are kept free for failover and "
+               "the agents' reports: writes are refused until there is room",
+               (double)disk->free_bytes / 1048576.0, (double)disk->reserve_bytes / 1048576.0);
 }
 
 bool server_status_describe_certificate(const struct server_status *status, int64_t now_s,

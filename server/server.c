@@ -162,8 +162,8 @@ struct controlplane *server_controlplane(struct server *server)
     return server->plane;
 }
 
-/* On so full a disk the leader cannot even move a lost node's children; another server may have
- * more room. If none has, leadership must not rotate faster than leases end. */
+/* On so full a disk the leader's next log write may fail; another server may have more
+ * room. If none has, leadership must not rotate faster than leases end. */
 static void on_scarcity(struct server *server, const struct disk_state *disk)
 {
     struct raft_node_peer second;

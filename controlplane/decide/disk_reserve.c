@@ -31,7 +31,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_BEGIN_ERA:
     case BROOD__COMMAND__KIND_CREATE_TOKEN:
     case BROOD__COMMAND__KIND_REVOKE_TOKEN:
-    case BROOD__COMMAND__KIND_PUT_CLUSTER: return true; /* needed to replace a server */
+    case BROOD__COMMAND__KIND_PUT_CLUSTER: /* all these are needed to replace a server */
     case BROOD__COMMAND__KIND_REGISTER_NODE:
     case BROOD__COMMAND__KIND_NODE_CHANGE:
     case BROOD__COMMAND__KIND_SETTLE_ERA:
@@ -43,7 +43,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST: /* a rollout that goes on can be stopped */
     case BROOD__COMMAND__KIND_PUT_NAME:           /* refreshes of registered names */
     case BROOD__COMMAND__KIND_DELETE_NAME:
-    case BROOD__COMMAND__KIND_EXPIRE_NAMES: return level != DISK_SCARCE;
+    case BROOD__COMMAND__KIND_EXPIRE_NAMES: return true;
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
     case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
     case BROOD__COMMAND__KIND_PUT_CHILD:

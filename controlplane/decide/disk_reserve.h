@@ -1,10 +1,13 @@
 /* disk_reserve.h — how much disk space a server keeps free, and which commands it accepts below
  * that. Pure.
  *
- * Leases, linearizable reads and failover need log entries too, so users' writes must not fill the
- * disk. libraft preallocates three segments of 8 MiB, takes another at each snapshot, and writes a
- * snapshot beside the two that it keeps. So users' writes stop at the reserve, and the cluster's
- * own commands at half of it. */
+ * Failover and the agents' reports need log entries too, so users' writes must not fill the disk.
+ * libraft preallocates three segments of 8 MiB, takes another at each snapshot, and writes a
+ * snapshot beside the two that it keeps. So users' writes stop at the reserve.
+ *
+ * The cluster's own commands are never refused: a leader that cannot record that a child has died
+ * would go on showing it as running. The preallocated segments take them even on a full disk, and a
+ * server whose log write fails stops leading. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 #define BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 
@@ -19,8 +22,7 @@
 enum disk_level {
     DISK_ENOUGH,
     DISK_LOW,    /* what users write is refused */
-    DISK_SCARCE, /* so is all but barriers (leases, reads) and changes of the servers; a leader
-                  * hands over */
+    DISK_SCARCE, /* below half of the reserve: a leader also hands over */
 };
 
 /* `configured` is --disk-reserve, or DISK_RESERVE_DEFAULT; 0 disables the reserve. Adds room for

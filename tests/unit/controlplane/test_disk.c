@@ -34,14 +34,16 @@ START_TEST(a_level_is_left_again_with_a_little_more)
 }
 END_TEST
 
-START_TEST(users_are_refused_first_and_the_servers_last)
+START_TEST(users_are_refused_but_what_happens_to_nodes_and_children_is_recorded)
 {
     ck_assert(disk_level_admits(DISK_ENOUGH, BROOD__COMMAND__KIND_PUT_CHILD));
     ck_assert(!disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_PUT_CHILD));
     ck_assert(!disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_APPLY_MANIFEST));
     ck_assert(disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_ASSIGN));
     ck_assert(disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_REPORT));
-    ck_assert(!disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_REPORT));
+    ck_assert(!disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_PUT_CHILD));
+    ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_REPORT));
+    ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_NODE_CHANGE));
     ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_REMOVE_SERVER));
     ck_assert(disk_level_admits(DISK_SCARCE, BROOD__COMMAND__KIND_ADD_SERVER));
 }
@@ -175,7 +177,7 @@ int main(void)
     TCase *tests = tcase_create("disk");
     tcase_add_test(tests, the_reserve_fits_the_disk);
     tcase_add_test(tests, a_level_is_left_again_with_a_little_more);
-    tcase_add_test(tests, users_are_refused_first_and_the_servers_last);
+    tcase_add_test(tests, users_are_refused_but_what_happens_to_nodes_and_children_is_recorded);
     tcase_add_test(tests, a_whole_segment_is_read);
     tcase_add_test(tests, what_is_flipped_before_the_last_batch_is_damage);
     tcase_add_test(tests, an_unfinished_write_is_the_end_and_a_cut_file_is_damage);

@@ -11,6 +11,7 @@ import urllib.error
 import urllib.request
 
 from harness import assert_stays, expect, expect_equal, isolate_mounts, remark, scenario, wait_until
+from programs import Agent
 from servers.bootstrap import FirstServers, extra_server
 from servers.membership import (
     Grown,
@@ -327,8 +328,8 @@ class SmallDisk:
 class OnSmallDisks(Grown):
     """Servers that are started again when they end, as a service manager does it."""
 
-    def __init__(self, cluster, place, megabytes):
-        super().__init__(cluster, place)
+    def __init__(self, cluster, place, megabytes, count=3):
+        super().__init__(cluster, place, count)
         self.disks = {server: SmallDisk(server.directory, megabytes) for server in self.servers}
 
     def __exit__(self, *arguments):
@@ -405,6 +406,40 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         )
         grown.disks[follower].empty()
         writers.finish(grown.servers)
+
+
+@scenario(servers=1, agents=1, seconds=90)
+def a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(cluster):
+    if not SmallDisk.possible():
+        return
+    with OnSmallDisks(cluster, "small", 96, count=1) as grown:
+        server = grown.servers[0]
+        agent = Agent(cluster, "n9", os.path.join(cluster.data, "agent-n9"), server.http)
+        cluster.programs[agent.name] = agent
+        agent.start()
+
+        def wait_name(what, condition):
+            def reached():
+                status, name = server.api("GET", "/v1/names/web")
+                return status == 200 and condition(name) and name
+
+            return wait_until(what, reached, 30 * cluster.slow, 0.05)
+
+        web = {"name": "web", "command": ["/bin/sleep", "1000"]}
+        wait_until("it is stored", lambda: server.api("PUT", "/v1/children/web", web)[0] == 200)
+        pid = wait_name("it runs", lambda name: name["ready"])["pid"]
+        grown.disks[server].fill()
+        wait_until(
+            "the server knows that its disk is full",
+            lambda: "has 0.0 MiB left" in str(cluster_of(server)),
+            10 * cluster.slow,
+        )
+        os.kill(pid, signal.SIGKILL)
+        wait_name("its next process is shown", lambda name: name["ready"] and name["pid"] != pid)
+        cluster.kill_node("n9")
+        name = wait_name("it is not shown as running", lambda name: name["state"] == "unknown")
+        expect_equal(name["ready"], False, "ready")
+        expect_equal(server.api("GET", "/v1/nodes/n9")[1]["state"], "silent", "its node")
 
 
 @scenario(servers=1, agents=1, seconds=180)
