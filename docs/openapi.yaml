@@ -2751,7 +2751,7 @@ components:
         reason: {"type": "string"}
         eligible: {"type": "boolean", "description": "The node can receive children"}
         penalty: {"type": "integer", "description": "Points for recent failures of children on this node, halved every two minutes"}
-        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or its agent hangs, which lasts until the agent recovers"}
+        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or its agent hangs, which lasts until the agent recovers. Or it was lost repeatedly: then it stays `eligible` for children that fit nowhere else, until its period ends or someone sets `eligible`"}
         lease_remaining_ms: {"type": "integer", "description": "Only the leader tracks leases", "nullable": true}
         children: {"type": "integer"}
         version: {"type": "string"}

@@ -175,7 +175,7 @@ static void append_state(GString *out, struct request *request)
     }
     append_value(
         out, "brood_nodes_set_aside", "gauge",
-        "Nodes that are given nothing: their agent hangs, or what fails there runs elsewhere.",
+        "Nodes set aside: lost repeatedly, their agent hangs, or children fail only there.",
         tally.aside);
     append_alarms(out, "brood_alarms",
                   "Alarms as in GET /v1/cluster, by code; none of a code: no line.", alarms);

@@ -103,6 +103,12 @@ static void fill_exit(const struct child_record *child, Brood__LastExit *message
     message->at = child->exit_at_ms;
 }
 
+/* The last report of a silent node may no longer be true. */
+static bool is_ready(const struct child_record *child)
+{
+    return child->ready && child->state != BROOD__CHILD_STATE__UNKNOWN;
+}
+
 static void fill_place(const struct child_record *child, const struct node_record *node,
                        Brood__Child *message)
 {
@@ -168,7 +174,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
         fill_exit(child, &last_exit);
         message.last_exit = &last_exit;
     }
-    MESSAGE_SET(&message, ready, child->ready);
+    MESSAGE_SET(&message, ready, is_ready(child));
     if (child->rare->status_text != NULL) message.status_text = child->rare->status_text;
     message.has_create_index = message.has_modify_index = true;
     message.create_index = child->create_index;
@@ -218,7 +224,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.has_pid = child->pid != 0;
     message.pid = child->pid;
     MESSAGE_SET(&message, state, child->state);
-    MESSAGE_SET(&message, ready, child->ready);
+    MESSAGE_SET(&message, ready, is_ready(child));
     Brood__ChildSpec *spec = spec_unpack(child->spec);
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
@@ -273,7 +279,7 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
     if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
     message.has_eligible = message.has_set_aside = message.has_penalty = true;
-    message.eligible = node->eligible && !aside && !node->draining;
+    message.eligible = node->eligible && (!aside || node_is_flapping(node)) && !node->draining;
     message.set_aside = aside;
     message.penalty = penalty;
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;

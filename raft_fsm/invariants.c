@@ -118,6 +118,8 @@ static bool audit_node(const struct node_record *node, void *data)
     audit->assigned -= state_node_child_count(audit->state, node->name);
     if (node->session > audit->state->revision)
         audit->broken = "a node's session is newer than the state";
+    if (node_is_flapping(node) && (node->aside_reason == NULL || node->losses == 0))
+        audit->broken = "a node is set aside for losses without a loss or a reason";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
         state_node_child_count(audit->state, node->name) > 0) {
         audit->broken = "a node that has left holds children";

@@ -7,6 +7,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/era.c raft_fsm/era.h \
 	raft_fsm/events.c raft_fsm/events.h \
 	raft_fsm/external_names.c \
+	raft_fsm/flapping.c raft_fsm/flapping.h \
 	raft_fsm/format.h \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/groups.c \

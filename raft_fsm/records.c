@@ -600,6 +600,11 @@ bool node_is_gone(const struct node_record *node)
            node->state == BROOD__NODE_STATE__NODE_LEFT;
 }
 
+bool node_is_flapping(const struct node_record *node)
+{
+    return node->aside_until_ms != 0;
+}
+
 struct node_record *node_ref(const struct node_record *node)
 {
     struct node_record *mutable = (struct node_record *)node;

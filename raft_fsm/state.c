@@ -426,7 +426,7 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
     }
     if (node->draining) return "draining";
     if (!node->eligible) return "not eligible";
-    if (node->aside_reason != NULL) return "set aside";
+    if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";
     if (spec != NULL && node_is_too_old(node, spec_level(spec))) return REFUSAL_OLD_AGENT;
     const char *unmet = spec != NULL ? node_unmet_constraint(node, spec) : NULL;
     if (constraint != NULL) *constraint = unmet;

@@ -155,6 +155,10 @@ struct node_record {
     bool draining;
     bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
     char *aside_reason;  /* NULL, or why it is given no children for a while */
+    /* See flapping.h. Times are milliseconds since 1970. */
+    uint32_t losses;         /* in quick succession */
+    uint64_t lost_at_ms;     /* the last of them */
+    uint64_t aside_until_ms; /* 0: it is not set aside for them */
     uint64_t session;
     uint64_t create_index, modify_index;
 };
@@ -162,6 +166,8 @@ struct node_record *node_ref(const struct node_record *node);
 void node_unref(struct node_record *node);
 /* Whether it is lost or has left, and so holds no lease. */
 bool node_is_gone(const struct node_record *node);
+/* Whether it is set aside for repeated losses. Such a node refuses no child, but is chosen last. */
+bool node_is_flapping(const struct node_record *node);
 
 /* The phase of a restart of siblings (commands/sibling_restart.c): they stop in reverse order, and
  * when all have stopped they start in order. */

@@ -12,7 +12,7 @@
 #define NO_WEIGHT G_MININT
 
 static struct {
-    bool wait, no_wait, dry_run;
+    bool wait, no_wait, dry_run, eligible;
     int64_t timeout_ms;
     char **labels, *policy, *reason;
     int weight;
@@ -221,6 +221,8 @@ static const struct cli_option set_options[] = {
      "A label (repeatable); together they replace all that it has"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
      "Its share of children, relative to other nodes"},
+    {"eligible", 0, OPTION_FLAG(&options.eligible),
+     "Place children on it again, even if it was set aside"},
     {0},
 };
 
@@ -233,6 +235,7 @@ static char *patch_of_options(void)
         cJSON_AddStringToObject(labels, pair[0], pair[1]);
     }
     if (options.weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", options.weight);
+    if (options.eligible) cJSON_AddTrueToObject(patch, "eligible");
     char *text = cJSON_PrintUnformatted(patch);
     cJSON_Delete(patch);
     return text;
@@ -240,8 +243,8 @@ static char *patch_of_options(void)
 
 static int run_nodes_set(const struct invocation *call)
 {
-    if (options.labels == NULL && options.weight == NO_WEIGHT)
-        return command_fail(EXIT_USAGE, "give --label or --weight");
+    if (options.labels == NULL && options.weight == NO_WEIGHT && !options.eligible)
+        return command_fail(EXIT_USAGE, "give --label, --weight or --eligible");
     for (char **label = options.labels; label != NULL && *label != NULL; label++)
         if (strchr(*label, '=') == NULL)
             return command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
@@ -257,10 +260,11 @@ static int run_nodes_set(const struct invocation *call)
 
 const struct command nodes_set_command = {
     .name = "nodes set",
-    .summary = "Change the labels or the weight of a node",
-    .usage = "NODE [--label KEY=VALUE]... [--weight N]",
-    .description = "Changes the labels or the weight of a node. In a cluster with tokens, the\n"
-                   "agent's own settings count only when the node first registers.",
+    .summary = "Change the labels, weight or eligibility of a node",
+    .usage = "NODE [--label KEY=VALUE]... [--weight N] [--eligible]",
+    .description = "Changes the labels or the weight of a node, or takes back a node that was set\n"
+                   "aside. In a cluster with tokens, the agent's own labels and weight count only\n"
+                   "when the node first registers.",
     .arguments = {1, 1},
     .options = {set_options},
     .run = run_nodes_set,

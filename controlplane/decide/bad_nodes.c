@@ -1,6 +1,7 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "base/message.h"
 #include "controlplane/decide/commands.h"
+#include "raft_fsm/flapping.h"
 #include <string.h>
 
 struct evaluation {
@@ -75,6 +76,12 @@ static bool may_hang(const struct evaluation *evaluation, const struct node_reco
 
 static void evaluate(struct evaluation *evaluation, const struct node_record *node)
 {
+    if (node_is_flapping(node)) {
+        if (flapping_is_over(node, evaluation->at_ms))
+            commands_add_node_change(evaluation->commands, node,
+                                     BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
+        return;
+    }
     if (node->state != BROOD__NODE_STATE__NODE_READY) return;
     const struct agent_stall *hanging = find_hanging(evaluation, node);
     if (hanging != NULL) {

@@ -13,8 +13,8 @@ Brood__Command *commands_add(GPtrArray *commands, Brood__Command__KindCase kind)
     return command;
 }
 
-void commands_add_node_change(GPtrArray *commands, const struct node_record *node,
-                              Brood__NodeChange__Kind kind, char *reason)
+Brood__NodeChange *commands_add_node_change(GPtrArray *commands, const struct node_record *node,
+                                            Brood__NodeChange__Kind kind, char *reason)
 {
     Brood__NodeChange *change =
         commands_add(commands, BROOD__COMMAND__KIND_NODE_CHANGE)->node_change;
@@ -22,4 +22,5 @@ void commands_add_node_change(GPtrArray *commands, const struct node_record *nod
     change->kind = kind;
     MESSAGE_SET(change, session, node->session);
     change->reason = reason;
+    return change;
 }

@@ -7,9 +7,9 @@
 
 /* Appends a command and returns it. Its message of this kind is allocated, and empty. */
 Brood__Command *commands_add(GPtrArray *commands, Brood__Command__KindCase kind);
-/* Appends a change that applies only to the node's current session. Takes ownership of `reason`,
- * which may be NULL. */
-void commands_add_node_change(GPtrArray *commands, const struct node_record *node,
-                              Brood__NodeChange__Kind kind, char *reason);
+/* Appends a change that applies only to the node's current session, and returns it. Takes
+ * ownership of `reason`, which may be NULL. */
+Brood__NodeChange *commands_add_node_change(GPtrArray *commands, const struct node_record *node,
+                                            Brood__NodeChange__Kind kind, char *reason);
 
 #endif

@@ -16,6 +16,7 @@ struct lease {
     uint32_t unreachable;     /* slots of that version */
     uint64_t isolated_ms; /* since when it has reached too few witnesses; 0: it reaches enough */
     struct quiet_period quiet; /* any node may become a witness */
+    bool assumed;              /* granted_ms is a precaution, not a sign of life */
     bool over;                 /* leases_each has reported it */
     struct agent_stall stall;
 };
@@ -145,7 +146,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
         lease->stall = (struct agent_stall){.stalled_ms = 0};
     }
     lease->session = session;
-    lease->over = false;
+    lease->over = lease->assumed = false;
     lease->outage_from_ms = now_ms;
     restart(lease, now_ms, duration_ms);
     leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
@@ -154,7 +155,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
 
 void leases_assume(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    extend(leases, node, session, now_ms, longest_grant_ms(leases));
+    extend(leases, node, session, now_ms, longest_grant_ms(leases))->assumed = true;
 }
 
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
@@ -237,6 +238,12 @@ bool leases_has_heard(const struct leases *leases, const char *node, uint64_t se
 {
     const struct lease *lease = find(leases, node);
     return lease != NULL && lease->session == session && lease->heard_ms != 0;
+}
+
+bool leases_is_assumed(const struct leases *leases, const char *node)
+{
+    const struct lease *lease = find(leases, node);
+    return lease != NULL && lease->assumed;
 }
 
 char *agent_stall_describe(const struct agent_stall *stall)
@@ -371,7 +378,9 @@ void leases_tick(struct leases *leases, uint64_t now_ms)
     leases->ticked_ms = now_ms;
     for (guint i = 0; jumped && i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
-        if (!lease->over) restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
+        if (lease->over) continue;
+        restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
+        lease->assumed = true;
     }
 }
 

@@ -66,6 +66,10 @@ char *agent_stall_describe(const struct agent_stall *stall);
 /* Has this leader heard the session's agent itself? Before that it knows nothing of its stalls. */
 bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session);
 
+/* Whether the lease runs from an election or a gap between ticks, and has not been renewed since.
+ * Such a lease is no evidence that the node is alive. */
+bool leases_is_assumed(const struct leases *leases, const char *node);
+
 /* When the last grant has expired, including all margins; 0 if the session is unknown. */
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
 

@@ -117,7 +117,7 @@ static bool is_open(const struct search *search, const struct mover *mover,
 {
     const char *node = place->node->name;
     if (state_node_refuses(place->node, mover->spec, NULL) != NULL ||
-        node_is_too_old(place->node, mover->child->spec->level) ||
+        node_is_flapping(place->node) || node_is_too_old(place->node, mover->child->spec->level) ||
         place->children >= LIMIT_NODE_CHILDREN ||
         state_node_penalty(search->state, node, mover->child->name, state_at_ms(search->state)) >
             0) {

@@ -29,6 +29,7 @@ struct reconciler {
     uint64_t retried_ms;  /* the last delayed retry */
     GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
     GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
+    uint64_t outage_until_ms; /* one lease after most nodes were last missing */
     struct brake brake;
     bool all_ready; /* every node with a lease was ready at the last tick, and none has changed */
 };
@@ -360,6 +361,7 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
 struct watch {
     struct reconciler *reconciler;
     const struct state *state;
+    const struct leases *leases;
     uint64_t now_ms;
     bool held;
     struct brake_count count;
@@ -417,26 +419,36 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     } else if (lease != LEASE_RUNS && node->state == BROOD__NODE_STATE__NODE_READY) {
         kind = BROOD__NODE_CHANGE__KIND__SILENT;
     } else if (lease == LEASE_RUNS && node->state == BROOD__NODE_STATE__NODE_SILENT &&
+               !leases_is_assumed(watch->leases, name) &&
                !state_node_is_awaited(watch->state, node)) {
         kind = BROOD__NODE_CHANGE__KIND__HEARD;
     } else {
         return;
     }
-    commands_add_node_change(watch->commands, node, kind, NULL);
+    Brood__NodeChange *change = commands_add_node_change(watch->commands, node, kind, NULL);
+    if (kind == BROOD__NODE_CHANGE__KIND__LOST &&
+        watch->now_ms < watch->reconciler->outage_until_ms)
+        MESSAGE_SET(change, widespread, true);
 }
 
 void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,
                             struct leases *leases, uint64_t now_ms, GPtrArray *commands)
 {
-    struct watch watch = {
-        .reconciler = reconciler, .state = state, .now_ms = now_ms, .commands = commands};
+    struct watch watch = {.reconciler = reconciler,
+                          .state = state,
+                          .leases = leases,
+                          .now_ms = now_ms,
+                          .commands = commands};
     bool waits = reconciler->freed || reconciler->brake.until_ms != 0 ||
                  g_hash_table_size(reconciler->lost) > 0;
     leases_tick(leases, now_ms);
     if (!waits && reconciler->all_ready && leases_all_run(leases, now_ms)) return;
     reconciler->all_ready = true;
     leases_each(leases, now_ms, count_lease, &watch);
-    count_lost(&watch, (uint64_t)state_settings(state).lease_ms);
+    uint64_t lease_ms = (uint64_t)state_settings(state).lease_ms;
+    count_lost(&watch, lease_ms);
+    if (2 * watch.count.missing > watch.count.nodes)
+        reconciler->outage_until_ms = now_ms + lease_ms;
     bool was_held = reconciler->brake.until_ms != 0;
     watch.held = brake_tick(&reconciler->brake, now_ms, &watch.count);
     leases_each(leases, now_ms, watch_lease, &watch);

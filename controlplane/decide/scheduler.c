@@ -31,7 +31,7 @@ struct scheduler {
     const struct state *state;
     GArray *candidates; /* in the order of names */
     GArray *chosen;     /* struct chosen */
-    GSequence *by_load; /* the candidates that take children, least loaded first; made on demand */
+    GSequence *by_load; /* the candidates that take children, the best first; made on demand */
 };
 
 struct scheduler *scheduler_new(const struct state *state)
@@ -159,6 +159,7 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     bool a_avoided = g_strcmp0(child->rare->avoid_node, a->node->name) == 0;
     bool b_avoided = g_strcmp0(child->rare->avoid_node, b->node->name) == 0;
     if (a_avoided != b_avoided) return b_avoided;
+    if (node_is_flapping(a->node) != node_is_flapping(b->node)) return node_is_flapping(b->node);
     if (a->penalty != b->penalty) return a->penalty < b->penalty;
     bool a_last = g_strcmp0(child->previous_node, a->node->name) == 0;
     bool b_last = g_strcmp0(child->previous_node, b->node->name) == 0;
@@ -236,7 +237,9 @@ static struct candidate *find_best(struct scheduler *scheduler, const struct chi
 static int compare_loads(const void *a, const void *b, void *unused)
 {
     (void)unused;
-    int order = compare_scores(a, b, NULL, BROOD__PLACEMENT__STRATEGY__SPREAD);
+    const struct candidate *left = a, *right = b;
+    int order = node_is_flapping(left->node) - node_is_flapping(right->node);
+    if (order == 0) order = compare_scores(a, b, NULL, BROOD__PLACEMENT__STRATEGY__SPREAD);
     return order != 0 ? order : (a > b) - (a < b); /* the array has the order of names */
 }
 

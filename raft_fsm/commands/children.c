@@ -19,11 +19,11 @@ void child_settle(const struct state *state, struct child_record *next)
     const struct node_record *node = state_node(state, next->node);
     if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
         node->state == BROOD__NODE_STATE__NODE_LOST) {
-        g_autofree char *reason =
-            node->state == BROOD__NODE_STATE__NODE_SILENT
-                ? g_strdup_printf("its node '%s' is silent, and the lease still runs", node->name)
-                : g_strdup_printf("its node '%s' is lost; it is held there until its end is proven",
-                                  node->name);
+        const char *what = node->state == BROOD__NODE_STATE__NODE_SILENT
+                               ? "silent, so it is not known whether it still runs"
+                           : next->held ? "lost; it is held there until its end is proven"
+                                        : "lost";
+        g_autofree char *reason = g_strdup_printf("its node '%s' is %s", node->name, what);
         next->state = BROOD__CHILD_STATE__UNKNOWN;
         shared_string_set(&next->reason, reason);
         return;

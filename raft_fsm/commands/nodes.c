@@ -2,6 +2,7 @@
 #include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/flapping.h"
 #include <string.h>
 
 #define REASON_CLAIMS "its agent asks for other labels or another weight: see 'brood nodes set'"
@@ -217,7 +218,9 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (old == NULL) next->create_index = state->revision;
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
-    if (joins) string_set(&next->aside_reason, NULL);
+    if (next->state == BROOD__NODE_STATE__NODE_LOST) flapping_note_return(next, state->at_ms);
+    bool flapping = node_is_flapping(next);
+    if (joins && !flapping) string_set(&next->aside_reason, NULL);
     node_copy_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     node_set_reason(next, "");
@@ -230,7 +233,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     state_node_slot(state, command->name)->report_sequence = 0;
     if (joins) {
         g_ptr_array_set_size(state_node_slot(state, command->name)->penalties, 0);
-        rebalance_on_join(state);
+        if (!flapping) rebalance_on_join(state);
     }
     if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
     else if (awaited) era_reconcile_children(state, command->name, command->registration);
@@ -334,6 +337,25 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
     state_end_strays(state, name);
 }
 
+static void node_lose(struct state *state, const Brood__NodeChange *command,
+                      struct node_record *next)
+{
+    bool flaps = !command->widespread && flapping_note_loss(next, state->at_ms);
+    node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, "its lease has ended");
+    if (flaps) {
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "set_aside", next->name, (int)next->state,
+                        (int)next->state, next->aside_reason);
+    }
+    node_release_children(state, command->name, RELEASE_NODE_LOST, false);
+}
+
+/* A flapping node gets the rebalance that was left out when it joined. */
+static void end_flapping(struct state *state, struct node_record *next)
+{
+    if (node_is_flapping(next) && !node_is_gone(next)) rebalance_on_join(state);
+    next->aside_until_ms = 0;
+}
+
 static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node_record *next)
 {
     if (patch != NULL && patch->n_labels > 0) node_set_labels(next, patch->labels, patch->n_labels);
@@ -343,6 +365,9 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
         string_set(&next->aside_reason, NULL); /* the operator has decided */
+        end_flapping(state, next);
+        next->losses = 0;
+        next->lost_at_ms = 0;
         g_ptr_array_set_size(state_node_slot(state, next->name)->penalties, 0);
     }
     state_store_node(state, next, "updated");
@@ -400,10 +425,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     case BROOD__NODE_CHANGE__KIND__HEARD:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_READY, "");
         break;
-    case BROOD__NODE_CHANGE__KIND__LOST:
-        node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, "its lease has ended");
-        node_release_children(state, command->name, RELEASE_NODE_LOST, false);
-        break;
+    case BROOD__NODE_CHANGE__KIND__LOST: node_lose(state, command, next); break;
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         node_confirm_dead(state, command->confirmed, next);
         break;
@@ -415,7 +437,10 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
         node_set_aside(state, command->reason != NULL ? command->reason : "", next);
         break;
-    case BROOD__NODE_CHANGE__KIND__TAKE_BACK: node_set_aside(state, NULL, next); break;
+    case BROOD__NODE_CHANGE__KIND__TAKE_BACK:
+        end_flapping(state, next);
+        node_set_aside(state, NULL, next);
+        break;
     default: node_patch(state, command->patch, next); break;
     }
     node_unref(result->node);

@@ -122,6 +122,40 @@ START_TEST(those_that_went_just_before_count)
 }
 END_TEST
 
+START_TEST(a_loss_counts_against_a_node_unless_most_nodes_are_missing)
+{
+    struct leases *leases = add_nodes(3);
+    watch(leases, 2, 1000, 8000);
+    ck_assert_uint_eq(state_node(state, "n3")->losses, 1);
+    leases_free(leases);
+    tear_down(), set_up();
+    leases = add_nodes(3);
+    watch(leases, 1, 1000, 8000);
+    ck_assert(node_is_gone(state_node(state, "n2")) && node_is_gone(state_node(state, "n3")));
+    ck_assert_uint_eq(state_node(state, "n2")->losses + state_node(state, "n3")->losses, 0);
+    leases_free(leases);
+}
+END_TEST
+
+/* Both restart every lease, which says nothing about the node. */
+START_TEST(neither_a_pause_nor_an_election_makes_a_silent_node_ready)
+{
+    struct leases *leases = add_nodes(2);
+    watch(leases, 1, 1000, 3000);
+    ck_assert_int_eq((int)state_child(state, "c2")->state, BROOD__CHILD_STATE__UNKNOWN);
+    watch(leases, 1, 5000, 5500);
+    ck_assert_int_eq((int)state_child(state, "c2")->state, BROOD__CHILD_STATE__UNKNOWN);
+    leases_clear(leases);
+    leases_configure(leases, state, 6000);
+    leases_assume(leases, "n2", state_node(state, "n2")->session, 6000);
+    watch(leases, 1, 6000, 6500);
+    ck_assert_int_eq((int)state_child(state, "c2")->state, BROOD__CHILD_STATE__UNKNOWN);
+    watch(leases, 2, 6500, 6600);
+    ck_assert_int_eq((int)state_child(state, "c2")->state, BROOD__CHILD_STATE__RUNNING);
+    leases_free(leases);
+}
+END_TEST
+
 TCase *brake_tests(void)
 {
     TCase *tests = tcase_create("brake");
@@ -131,5 +165,7 @@ TCase *brake_tests(void)
     tcase_add_test(tests, half_of_the_nodes_or_two_of_three_are_moved_at_once);
     tcase_add_test(tests, the_brake_lets_go_when_all_have_come_back);
     tcase_add_test(tests, those_that_went_just_before_count);
+    tcase_add_test(tests, a_loss_counts_against_a_node_unless_most_nodes_are_missing);
+    tcase_add_test(tests, neither_a_pause_nor_an_election_makes_a_silent_node_ready);
     return tests;
 }

@@ -60,6 +60,18 @@ START_TEST(after_an_outage_of_all_nodes_each_one_gets_its_share)
 }
 END_TEST
 
+START_TEST(a_child_that_moves_off_a_lost_node_is_not_said_to_be_held)
+{
+    run_child(state, "web", "n1");
+    apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
+    const struct events *events = state_events(state);
+    for (uint64_t at = events_first_position(events); at < events_end_position(events); at++) {
+        const char *reason = events_at(events, at)->reason;
+        ck_assert_msg(reason == NULL || strstr(reason, "held") == NULL, "%s", reason);
+    }
+}
+END_TEST
+
 Suite *suite_node_returns(void)
 {
     Suite *suite = suite_create("node returns");
@@ -67,6 +79,7 @@ Suite *suite_node_returns(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_drain_outlives_a_clean_restart_of_the_agent);
     tcase_add_test(tests, after_an_outage_of_all_nodes_each_one_gets_its_share);
+    tcase_add_test(tests, a_child_that_moves_off_a_lost_node_is_not_said_to_be_held);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,6 +1,8 @@
 """Nodes: drain, constraints, many children."""
 
 import json
+import os
+import signal
 import time
 
 from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
@@ -196,3 +198,26 @@ def an_apply_is_all_or_nothing(cluster):
     expect_equal(
         [child["spec"]["name"] for child in cluster.children()], ["there"], "children in the end"
     )
+
+
+@scenario(servers=1, agents=2, seconds=120, lease_ms=2000)
+def a_node_that_is_lost_repeatedly_is_chosen_last_until_it_is_taken_back(cluster):
+    def wait_node(condition):
+        wait_until("the state of n1", lambda: condition(cluster.node("n1")), 20 * cluster.slow)
+
+    while not cluster.node("n1")["set_aside"]:
+        agent = cluster.kill("agent-n1", signal.SIGSTOP)
+        wait_node(lambda node: node["state"] == "lost")
+        flapping = cluster.node("n1")["set_aside"]
+        os.kill(agent, signal.SIGCONT)
+        wait_node(lambda node: node["state"] == "ready" and node["set_aside"] == flapping)
+    expect("lost 3 times" in cluster.node("n1")["reason"], f"the reason: {cluster.node('n1')}")
+    expect("brood nodes set n1 --eligible" in cluster.run("status").stdout, "status is silent")
+    for name in ("a", "b"):
+        cluster.put(cluster.witness_spec(name))
+        expect_equal(cluster.child(name)["node"], "n2", f"the node of {name}")
+    cluster.put(cluster.witness_spec("apart", placement={"apart_from": ["a"]}))
+    expect_equal(cluster.child("apart")["node"], "n1", "the only node that fits")
+    expect_equal(cluster.run("nodes", "set", "n1", "--eligible").returncode, 0, "the exit code")
+    cluster.put(cluster.witness_spec("c"))
+    expect_equal(cluster.child("c")["node"], "n1", "the node with the fewest children")

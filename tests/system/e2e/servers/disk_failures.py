@@ -10,7 +10,17 @@ import time
 import urllib.error
 import urllib.request
 
-from harness import assert_stays, expect, expect_equal, isolate_mounts, remark, scenario, wait_until
+from harness import (
+    assert_stays,
+    expect,
+    expect_equal,
+    isolate_mounts,
+    kill_all,
+    processes_of,
+    remark,
+    scenario,
+    wait_until,
+)
 from programs import Agent
 from servers.bootstrap import FirstServers, extra_server
 from servers.membership import (
@@ -414,7 +424,8 @@ def a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(clus
         return
     with OnSmallDisks(cluster, "small", 96, count=1) as grown:
         server = grown.servers[0]
-        agent = Agent(cluster, "n9", os.path.join(cluster.data, "agent-n9"), server.http)
+        directory = os.path.join(cluster.data, "agent-n9")
+        agent = Agent(cluster, "n9", directory, server.http)
         cluster.programs[agent.name] = agent
         agent.start()
 
@@ -426,7 +437,9 @@ def a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(clus
             return wait_until(what, reached, 30 * cluster.slow, 0.05)
 
         web = {"name": "web", "command": ["/bin/sleep", "1000"]}
-        wait_until("it is stored", lambda: server.api("PUT", "/v1/children/web", web)[0] == 200)
+        wait_until(
+            "it is stored", lambda: server.api("PUT", "/v1/children/web", web)[0] in (200, 201)
+        )
         pid = wait_name("it runs", lambda name: name["ready"])["pid"]
         grown.disks[server].fill()
         wait_until(
@@ -436,7 +449,8 @@ def a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(clus
         )
         os.kill(pid, signal.SIGKILL)
         wait_name("its next process is shown", lambda name: name["ready"] and name["pid"] != pid)
-        cluster.kill_node("n9")
+        kill_all(processes_of(directory), signal.SIGSTOP)  # or one would replace the other
+        kill_all(processes_of(directory))
         name = wait_name("it is not shown as running", lambda name: name["state"] == "unknown")
         expect_equal(name["ready"], False, "ready")
         expect_equal(server.api("GET", "/v1/nodes/n9")[1]["state"], "silent", "its node")

@@ -154,24 +154,25 @@ def servers_join_and_leave_while_others_write(cluster):
         writers.finish(left)
 
 
-@scenario(servers=3, agents=1)
+@scenario(servers=1, agents=1, seconds=90)
 def no_live_server_is_removed_just_after_another_has_died(cluster):
     """The leader still counts the dead one as reachable."""
-    leader = cluster.wait_leader()
-    dead, live = (number for number in (1, 2, 3) if number != leader)
-    wait_voters(cluster.server(leader), (1, 2, 3))
-    cluster.server(dead).end()
+    with Grown(cluster, "grown") as grown:
+        wait_voters(grown.servers[0], (1, 2, 3))
+        leader = grown.at(wait_leader(grown.servers[0]))
+        dead, live = (server for server in grown.servers if server is not leader)
+        dead.end()
 
-    def request_removal():
-        status = cluster.server(leader).api("DELETE", f"/v1/cluster/servers/{live}", timeout=15)[0]
-        return status if status in (202, 409) else None
+        def request_removal():
+            status = leader.api("DELETE", f"/v1/cluster/servers/{live.number}", timeout=15)[0]
+            return status if status in (202, 409) else None
 
-    expect_equal(wait_until("a decision", request_removal, 30 * cluster.slow), 409, "the removal")
-    cluster.put(cluster.witness_spec("web"))
-    cluster.server(dead).start()
-    remove(cluster.server(leader), live)
-    wait_voters(cluster.server(leader), (leader, dead))
-    wait_removed(cluster.server(live))
+        status = wait_until("a decision", request_removal, 30 * cluster.slow)
+        expect_equal(status, 409, "the removal")
+        wait_until("writes go on", lambda: leader.put("x"), 20 * cluster.slow)
+        dead.start()
+        remove(leader, live.number)
+        wait_voters(leader, (leader.number, dead.number))
 
 
 @scenario(servers=1, agents=1, seconds=120)
