@@ -1,11 +1,11 @@
 #include "tests/simulation/checks.h"
-#include "agent/session/session.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/fake_channel.h"
+#include "tests/simulation/lease_checks.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/rollouts.h"
@@ -30,7 +30,6 @@ static struct {
     GHashTable *digests;   /* revision → digest of the state */
     GHashTable *events;    /* struct event *, referenced → its digest */
     GHashTable *done;      /* digest of proposer and sequence → revision at which it took effect */
-    GHashTable *lost;      /* names of nodes that were called lost, and have not come back */
     uint64_t applied;      /* the highest revision that any server has had */
     uint64_t acknowledged; /* the highest revision acknowledged to an operator */
     unsigned exempt[NODES_MAX + 1];
@@ -43,12 +42,12 @@ void checks_open(const struct checks_options *options)
     memset(&checks, 0, sizeof checks);
     checks.options = *options;
     rollouts_open();
+    lease_checks_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.entries = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     checks.digests = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     checks.events = g_hash_table_new_full(NULL, NULL, (GDestroyNotify)event_unref, NULL);
-    checks.lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.done = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
 }
 
@@ -60,8 +59,8 @@ void checks_close(void)
     g_hash_table_unref(checks.digests);
     g_hash_table_unref(checks.events);
     g_hash_table_unref(checks.done);
-    g_hash_table_unref(checks.lost);
     rollouts_close();
+    lease_checks_close();
 }
 
 static uint64_t digest_add(uint64_t digest, uint64_t word)
@@ -156,28 +155,13 @@ void checks_began(const struct task *task)
         trace("n%u: process of %s %" G_GUINT64_FORMAT "/%u", task->node, task->name, task->epoch,
               task->incarnation);
         coverage_count(COVERED_STARTED);
-        check_fence_grows(task);
+        if (!lease_checks_is_exempt(task->node)) check_fence_grows(task);
     }
     check_alone(task);
     g_ptr_array_add(checks.live, (void *)(uintptr_t)task);
 }
 
 /* ---- leases */
-
-void checks_lease(unsigned number, uint64_t end_ms)
-{
-    const struct agent_node *node = node_get(number);
-    const struct server *leader = servers_leader();
-    if (leader == NULL || node->running == NULL) return;
-    uint64_t leader_ms = leases_end_ms(leader_loop_leases(leader->plane->leader),
-                                       node->machine.name, session_id(node->running->session));
-    if (leader_ms == 0) return; /* the node has registered again, or has left */
-    moment here = machine_when_boot(&node->machine, end_ms * 1000);
-    moment there = machine_when_boot(&leader->machine, leader_ms * 1000);
-    if (here <= there) return;
-    world_fail("the leader ends the lease of n%u %.3f s before the node does", number,
-               (double)(here - there) / 1e6);
-}
 
 void checks_lease_ended(unsigned node)
 {
@@ -290,14 +274,8 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     struct entry_header header;
     if (!entry_read_header(bytes, size, &header) || result->fault.code != FAULT_NONE) return;
     Brood__Command *command = brood__command__unpack(NULL, header.size, bytes + ENTRY_HEADER_SIZE);
-    if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE && result->changed &&
-        command->node_change->kind == BROOD__NODE_CHANGE__KIND__LOST) {
-        coverage_count(COVERED_NODE_LOST);
-        g_hash_table_add(checks.lost, g_strdup(command->node_change->name));
-    } else if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE &&
-               result->registered != NULL) {
-        if (g_hash_table_remove(checks.lost, command->register_node->name))
-            coverage_count(COVERED_NODE_RETURNED);
+    lease_checks_applied(state, command, result);
+    if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
     } else if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {
         fake_channels_recovered(state);

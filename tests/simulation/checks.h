@@ -18,9 +18,7 @@ void checks_close(void);
 void checks_began(const struct task *task);
 void checks_will_end(const struct task *task);
 void checks_ended(const struct task *task);
-/* A node's warden received a lease: the leader must not let it expire before `end_ms`. */
-void checks_lease(unsigned node, uint64_t end_ms);
-/* That lease has ended, and the warden runs. */
+/* A node's lease has ended, and its warden is alive. */
 void checks_lease_ended(unsigned node);
 /* Ignores violations on this node, which cannot fence in time and so is outside the assumptions. */
 void checks_exempt(unsigned node, bool exempt);

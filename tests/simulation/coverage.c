@@ -6,6 +6,8 @@ uint64_t coverage[COVERED_COUNT];
 static const char *const names[COVERED_COUNT] = {
     [COVERED_PARTITION] = "partition",
     [COVERED_ONE_WAY] = "one-way cut",
+    [COVERED_NODES_CUT] = "cut between nodes",
+    [COVERED_OUTAGE] = "all servers killed",
     [COVERED_LOSSY_NETWORK] = "lossy network",
     [COVERED_MESSAGE_LOST] = "message lost",
     [COVERED_MESSAGE_TWICE] = "message twice",
@@ -64,6 +66,18 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_OPERATOR_UNKNOWN] = "command's outcome unknown",
     [COVERED_OPERATOR_REPEATED] = "command repeated",
     [COVERED_RENEWAL_REFUSED] = "renewal refused",
+    [COVERED_WITNESS_VOUCHED] = "witness vouched",
+    [COVERED_WITNESS_DECLINED] = "witness declined",
+    [COVERED_WITNESS_REJECTED] = "response with another key",
+    [COVERED_LEASE_VOUCHED] = "lease extended by witnesses",
+    [COVERED_OUTAGE_PROTECTED] = "  where no fence is allowed",
+    [COVERED_VOUCHED_BY_TWO_SETS] = "  during a witness change",
+    [COVERED_VOUCHED_AFTER_RESTART] = "  after a restart of the agent",
+    [COVERED_OUTAGE_TOO_LONG] = "  up to max_outage_ms",
+    [COVERED_WITNESS_CHANGE] = "witnesses changed",
+    [COVERED_LEASE_SHORTENED] = "lease shortened",
+    [COVERED_MAINTENANCE] = "grant during maintenance",
+    [COVERED_CONFIRMED_DEAD] = "node confirmed dead",
 };
 
 const char *coverage_name(enum covered what)

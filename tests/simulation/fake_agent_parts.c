@@ -377,12 +377,9 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
     return send_message(link, &message, sizeof message, error);
 }
 
-bool warden_link_lease(struct warden_link *link, uint64_t end_ms, uint64_t lease_ms, GError **error)
+bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error)
 {
-    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
-                                   .end_ms = end_ms,
-                                   .lease_ms = lease_ms};
-    return send_message(link, &message, sizeof message, error);
+    return send_message(link, lease, sizeof *lease, error);
 }
 
 static struct agent_node *node_of_socket(int socket)
@@ -391,13 +388,16 @@ static struct agent_node *node_of_socket(int socket)
     return node_of_process(world_current());
 }
 
-void warden_send_lease(int socket, uint64_t end_ms, uint64_t lease_ms)
+bool warden_send_lease(int socket, const struct warden_lease *lease)
 {
     struct agent_node *node = node_of_socket(socket);
-    struct warden_lease message = {.header = warden_header(WARDEN_LEASE, sizeof message),
-                                   .end_ms = end_ms,
-                                   .lease_ms = lease_ms};
-    if (node->warden.alive) kernel_send_to_warden(node->kernel, &message, sizeof message);
+    return node->warden.alive && kernel_send_lease(node->kernel, lease);
+}
+
+bool warden_has_read_lease(int socket)
+{
+    const struct agent_node *node = node_of_socket(socket);
+    return node->warden.alive && kernel_unread_leases(node->kernel) == 0;
 }
 
 static void kill_hanging(void *data)

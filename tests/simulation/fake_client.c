@@ -104,12 +104,17 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
     g_free(client);
 }
 
-static void time_out(void *data)
+static void time_out(void *call)
 {
-    struct client_call *call = data;
     struct client_response none = {
         .outcome = CLIENT_BROKEN, .body = "", .error = "no answer in time"};
     call_finish(call, &none);
+}
+
+static void on_timeout(void *data)
+{
+    struct client_call *call = data;
+    if (call->client != NULL) loop_turn(call->client->loop, time_out, call);
     call_unref(call);
 }
 
@@ -166,8 +171,8 @@ struct client_call *client_send(struct client *client, const struct client_reque
     request->data = call_ref(call);
     uint64_t end_us = machine_monotonic_us(process->machine) + asked->timeout_ms * 1000;
     if (asked->timeout_ms > 0) {
-        loop_turn_in(client->loop, machine_when_monotonic(process->machine, end_us) - world_now(),
-                     time_out, call_unref, call_ref(call));
+        world_at(machine_when_monotonic(process->machine, end_us), process, on_timeout, call_unref,
+                 call_ref(call));
     }
     http_send(request, server);
     return call;

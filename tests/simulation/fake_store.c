@@ -138,7 +138,7 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
     return true;
 }
 
-bool store_save_lease(struct store *store, const struct store_lease *lease, GError **error)
+bool store_save_lease(struct store *store, const struct warden_lease *lease, GError **error)
 {
     struct node_disk *disk = disk_of(store);
     if (disk->failing && !may_write(store, 1u << 12, error)) return false;
@@ -148,10 +148,12 @@ bool store_save_lease(struct store *store, const struct store_lease *lease, GErr
     return true;
 }
 
-bool store_read_lease(struct store *store, struct store_lease *lease)
+bool store_take_lease(struct store *store, struct warden_lease *lease)
 {
-    const struct node_disk *disk = disk_of(store);
-    if (!disk->has_lease || strcmp(disk->lease_boot, disk->identity.boot_id) != 0) return false;
+    struct node_disk *disk = disk_of(store);
+    bool has_lease = disk->has_lease;
+    disk->has_lease = false;
+    if (!has_lease || strcmp(disk->lease_boot, disk->identity.boot_id) != 0) return false;
     *lease = disk->lease;
     return true;
 }

@@ -6,6 +6,7 @@
 #include "tests/simulation/node.h"
 #include "tests/simulation/recovery.h"
 #include "tests/simulation/server.h"
+#include "tests/simulation/workload.h"
 
 #define RATE_ZERO 10000
 #define STEP_ZERO 100000
@@ -21,12 +22,16 @@ static const struct {
     [FAULT_CUT_NODE] = {"cut-node", COVERED_PARTITION, true, false, 10},
     [FAULT_CUT_SOME] = {"cut-some", COVERED_PARTITION, true, false, 6},
     [FAULT_CUT_ONE_WAY] = {"cut-one-way", COVERED_ONE_WAY, true, false, 6},
+    [FAULT_CUT_NODES] = {"cut-nodes", COVERED_PARTITION, true, false, 8},
+    [FAULT_CUT_PEERS] = {"cut-peers", COVERED_NODES_CUT, true, false, 4},
+    [FAULT_ISOLATE_NODE] = {"isolate-node", COVERED_NODES_CUT, true, false, 6},
+    [FAULT_SPLIT] = {"split", COVERED_NODES_CUT, true, false, 7},
     [FAULT_CUT_SERVER] = {"cut-server", COVERED_PARTITION, false, false, 6},
     [FAULT_ISOLATE_SERVER] = {"isolate-server", COVERED_PARTITION, false, false, 6},
     [FAULT_LOSSY_NETWORK] = {"lossy-network", COVERED_LOSSY_NETWORK, false, false, 5},
     [FAULT_KILL_SERVER] = {"kill-server", COVERED_SERVER_KILLED, false, true, 8},
     [FAULT_KILL_LEADER] = {"kill-leader", COVERED_SERVER_KILLED, false, true, 5},
-    [FAULT_KILL_ALL_SERVERS] = {"kill-servers", COVERED_SERVER_KILLED, false, false, 2},
+    [FAULT_KILL_ALL_SERVERS] = {"kill-servers", COVERED_OUTAGE, false, false, 9},
     [FAULT_STOP_SERVER] = {"stop-server", COVERED_SERVER_STOPPED, false, false, 4},
     [FAULT_STOP_LEADER] = {"stop-leader", COVERED_SERVER_STOPPED, false, false, 5},
     [FAULT_SERVER_DISK] = {"server-disk", COVERED_SERVER_DISK, false, false, 4},
@@ -82,6 +87,25 @@ static void cut_node(unsigned node, unsigned servers, bool there, bool back, boo
         if (!(servers & 1u << (i - 1))) continue;
         if (there) change_cut(node_get(node)->network, server_get(i)->network, cut);
         if (back) change_cut(server_get(i)->network, node_get(node)->network, cut);
+    }
+}
+
+static void cut_peers(unsigned node, unsigned peers, bool cut)
+{
+    for (unsigned i = 1; i <= nodes_count(); i++) {
+        if (i == node || !(peers & 1u << (i - 1))) continue;
+        change_cut(node_get(node)->network, node_get(i)->network, cut);
+        change_cut(node_get(i)->network, node_get(node)->network, cut);
+    }
+}
+
+/* The nodes in the bit mask `nodes`, from all servers and from the nodes in `peers`. */
+static void cut_nodes(unsigned nodes, unsigned peers, bool cut)
+{
+    for (unsigned i = 1; i <= nodes_count(); i++) {
+        if (!(nodes & 1u << (i - 1))) continue;
+        cut_node(i, ~0u, true, true, cut);
+        cut_peers(i, peers, cut);
     }
 }
 
@@ -172,7 +196,9 @@ static void begin_at_servers(struct running *running)
         server->machine.wall_us += ((int64_t)fault->other - STEP_ZERO) * (int64_t)SECOND;
         break;
     case FAULT_OLD_DISK: raft_disk_copy(&running->kept, &server->disk); break;
-    case FAULT_RECOVERY: running->recovery = recovery_copy(fault->target, fault->lasts); break;
+    case FAULT_RECOVERY:
+        running->recovery = recovery_copy(fault->target, fault->lasts, fault->other * SECOND);
+        break;
     default: g_assert_not_reached();
     }
 }
@@ -223,6 +249,12 @@ static void end_with_disk(void *data)
     g_free(fault);
 }
 
+static void confirm_dead(void *data)
+{
+    const struct agent_node *node = data;
+    if (node->machine.off) workload_confirm_dead(node->machine.name);
+}
+
 static void begin_at_nodes(struct running *running)
 {
     const struct fault_event *fault = &running->fault;
@@ -230,6 +262,10 @@ static void begin_at_nodes(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_NODE: cut_node(fault->target, ~0u, true, true, true); break;
     case FAULT_CUT_SOME: cut_node(fault->target, fault->other, true, true, true); break;
+    case FAULT_CUT_NODES: cut_nodes(fault->other, 0, true); break;
+    case FAULT_CUT_PEERS: cut_peers(fault->target, fault->other, true); break;
+    case FAULT_ISOLATE_NODE: cut_nodes(1u << (fault->target - 1), ~0u, true); break;
+    case FAULT_SPLIT: cut_nodes(fault->other, ~fault->other, true); break;
     case FAULT_CUT_ONE_WAY:
         cut_node(fault->target, ~0u, fault->other == 0, fault->other != 0, true);
         break;
@@ -242,7 +278,10 @@ static void begin_at_nodes(struct running *running)
     case FAULT_STOP_WARDEN: stop_process(running, &node->warden); break;
     case FAULT_KILL_WARDEN: node_kill_warden(fault->target); break;
     case FAULT_KILL_BOTH: node_kill_both(fault->target); break;
-    case FAULT_REBOOT: node_reboot(fault->target, fault->lasts); break;
+    case FAULT_REBOOT:
+        node_reboot(fault->target, fault->lasts);
+        if (fault->other == 1) world_in(fault->lasts * 2 / 3, NULL, confirm_dead, NULL, node);
+        break;
     case FAULT_SUSPEND:
         checks_exempt(fault->target, true);
         node_suspend(fault->target);
@@ -273,6 +312,10 @@ static void end_at_nodes(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_NODE: cut_node(fault->target, ~0u, true, true, false); break;
     case FAULT_CUT_SOME: cut_node(fault->target, fault->other, true, true, false); break;
+    case FAULT_CUT_NODES: cut_nodes(fault->other, 0, false); break;
+    case FAULT_CUT_PEERS: cut_peers(fault->target, fault->other, false); break;
+    case FAULT_ISOLATE_NODE: cut_nodes(1u << (fault->target - 1), ~0u, false); break;
+    case FAULT_SPLIT: cut_nodes(fault->other, ~fault->other, false); break;
     case FAULT_CUT_ONE_WAY:
         cut_node(fault->target, ~0u, fault->other == 0, fault->other != 0, false);
         break;
@@ -424,6 +467,13 @@ static unsigned draw_other(enum fault_kind kind)
     case FAULT_CUT_SOME:
         return (unsigned)random_between(RANDOM_FAULTS, 1, (1u << servers_count()) - 2);
     case FAULT_CUT_ONE_WAY: return (unsigned)random_below(RANDOM_FAULTS, 2);
+    case FAULT_CUT_NODES:
+    case FAULT_CUT_PEERS:
+    case FAULT_SPLIT: /* mostly a majority of them */
+        return (unsigned)(random_below(RANDOM_FAULTS, 1u << nodes_count()) |
+                          random_below(RANDOM_FAULTS, 1u << nodes_count()));
+    case FAULT_REBOOT: return (unsigned)random_below(RANDOM_FAULTS, 2);
+    case FAULT_RECOVERY: return (unsigned)random_below(RANDOM_FAULTS, 20);
     case FAULT_AGENT_DISK: return (unsigned)random_below(RANDOM_FAULTS, 5);
     case FAULT_LOSSY_NETWORK: return (unsigned)random_between(RANDOM_FAULTS, 1, 5);
     case FAULT_SLOW_DISK: return (unsigned)random_between(RANDOM_FAULTS, 20, 2500);
@@ -447,6 +497,9 @@ GArray *faults_draw(const struct faults_profile *profile)
         if (fault.kind == FAULT_HANG_AGENT && random_happens(RANDOM_FAULTS, 300))
             fault.lasts += LIMIT_AGENT_HANGS_MS * MILLISECOND; /* it is replaced */
         if (fault.kind == FAULT_RECOVERY) fault.lasts *= 4;    /* the age of the copy */
+        if ((fault.kind == FAULT_KILL_ALL_SERVERS || fault.kind == FAULT_CUT_NODES) &&
+            random_happens(RANDOM_FAULTS, 400))
+            fault.lasts += 3 * profile->lease; /* other faults happen during the outage */
         fault.target =
             1 + (unsigned)random_below(RANDOM_FAULTS,
                                        kinds[fault.kind].node ? nodes_count() : servers_count());

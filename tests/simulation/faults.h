@@ -6,9 +6,13 @@
 #include "tests/simulation/world.h"
 
 enum fault_kind {
-    FAULT_CUT_NODE,       /* a node from all servers */
+    FAULT_CUT_NODE,       /* a node from all servers; it reaches the other nodes */
     FAULT_CUT_SOME,       /* a node from the servers in the bit mask `other` */
     FAULT_CUT_ONE_WAY,    /* from a node to the servers, or the reverse (`other` 1) */
+    FAULT_CUT_NODES,      /* the nodes in the bit mask `other` from all servers */
+    FAULT_CUT_PEERS,      /* a node from the nodes in the bit mask `other` */
+    FAULT_ISOLATE_NODE,   /* from everybody */
+    FAULT_SPLIT,          /* the nodes in the bit mask `other` from everybody else */
     FAULT_CUT_SERVER,     /* a server from the others; nodes reach it */
     FAULT_ISOLATE_SERVER, /* from everybody */
     FAULT_LOSSY_NETWORK,  /* `target`: how bad */
@@ -24,7 +28,7 @@ enum fault_kind {
     FAULT_HANG_AGENT, /* its main loop alone: the lease is renewed still */
     FAULT_KILL_WARDEN,
     FAULT_KILL_BOTH, /* and both start again after the time */
-    FAULT_REBOOT,
+    FAULT_REBOOT,    /* `other` 1: meanwhile an operator confirms that it is dead */
     FAULT_SUSPEND,
     FAULT_STOP_WARDEN, /* its guardian fences */
     FAULT_LEAVE,
@@ -35,7 +39,7 @@ enum fault_kind {
     FAULT_OLD_DISK, /* a server comes back with a copy of its directory that is `other` seconds old
                      */
     FAULT_RECOVERY, /* all servers are lost, and recovered from the copy of a directory that was
-                       made when this began */
+                       made when this began; after an outage of `other` seconds more */
     FAULT_STALE_LEADER, /* the leader is stopped; it and a node reach no other server for 2 s longer
                          */
     FAULT_LOSE_LEADER_AND_NODE, /* as of one machine that dies */

@@ -1,6 +1,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
+#include "tests/simulation/lease_checks.h"
 #include "tests/simulation/node.h"
 #include <dlfcn.h>
 #include <stdlib.h>
@@ -96,7 +97,7 @@ static void guard(void *data)
     }
     if (!kernel->warden->alive) return;
     if (machine_boot_us(kernel->machine) / 1000 < kernel->guard_ms) {
-        /* A real timer follows its clock, which may have been slowed since it was set. */
+        /* The deadline was moved, or its clock was slowed. */
         if (kernel->guard_ms != UINT64_MAX && world_now() >= kernel->guard_due)
             call_guard_at(kernel, kernel->guard_ms);
         return;
@@ -115,15 +116,18 @@ static void guard(void *data)
 static void call_guard_at(void *data, uint64_t time_ms)
 {
     struct kernel *kernel = data;
+    moment due = machine_when_boot(kernel->machine, time_ms * 1000);
     kernel->guard_ms = time_ms;
-    kernel->guard_due = machine_when_boot(kernel->machine, time_ms * 1000);
+    if (kernel->guard_due > world_now() && kernel->guard_due <= due) return;
+    kernel->guard_due = due;
     world_at(kernel->guard_due, NULL, guard, NULL, kernel);
 }
 
 static void call_log(void *data, const char *line)
 {
-    (void)data;
+    const struct kernel *kernel = data;
     trace("warden: %s", line);
+    if (strstr(line, ", for the lease ")) lease_checks_fenced(kernel->number);
     if (strstr(line, "asked to end, for the lease does")) coverage_count(COVERED_FENCED_GRACEFULLY);
     if (strstr(line, "killed, for the lease ends")) coverage_count(COVERED_FENCED_BY_KILL);
     if (strstr(line, "killed, it did not end in time"))
@@ -347,7 +351,6 @@ bool kernel_clear(struct kernel *kernel)
 void kernel_power_off(struct kernel *kernel)
 {
     kernel->boots++;
-    kernel->lease_end_ms = 0;
     g_ptr_array_set_size(kernel->cgroups, 0);
     g_hash_table_remove_all(kernel->descriptors);
     kernel_forget_messages(kernel);

@@ -38,6 +38,13 @@ bool kernel_clear(struct kernel *kernel);
 /* The messages between agent and warden: FIFO. */
 void kernel_send_to_warden(struct kernel *kernel, const void *message, size_t size);
 unsigned kernel_unread_by_warden(const struct kernel *kernel);
+/* The same for the lease socket, which may overtake the other. Returns false if it is full. */
+bool kernel_send_lease(struct kernel *kernel, const struct warden_lease *lease);
+unsigned kernel_unread_leases(const struct kernel *kernel);
+/* The warden reads all of them now. Called as the warden. */
+void kernel_deliver_leases(struct kernel *kernel);
+/* The end of the warden's lease; 0: it has none, or is dead. */
+uint64_t kernel_lease_end_ms(const struct kernel *kernel);
 void kernel_on_agent_message(struct kernel *kernel,
                              void (*on_message)(void *data, const void *message, size_t size),
                              void *data);

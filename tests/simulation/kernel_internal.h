@@ -38,13 +38,13 @@ struct kernel {
     moment wake_at;
     unsigned wakes;
     GQueue to_warden;  /* GBytes */
+    GQueue leases;     /* struct warden_lease *, to the warden */
     unsigned messages; /* the generation of both queues */
     void (*on_message)(void *data, const void *message, size_t size);
     void *on_message_data;
-    uint64_t lease_end_ms; /* that the warden was told last */
-    moment lease_due;      /* lease_end_ms in the time of the world, when that was set */
+    moment lease_due;      /* when the end of the lease is looked at next */
     uint64_t guard_ms;     /* when the guardian kills what is fenced */
-    moment guard_due;      /* guard_ms in the time of the world, when that was set */
+    moment guard_due;      /* when guard_ms is looked at next */
     bool starting_missing; /* the program being started does not exist */
     bool starting_fence;   /* the child being started is fenced */
     void *library;

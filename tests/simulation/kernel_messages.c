@@ -1,7 +1,9 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel_internal.h"
 
-/* ---- messages */
+#define UNREAD_LEASES_MAX 48 /* about what fits into a socket */
+
+/* ---- messages to the agent */
 
 struct delivery {
     struct kernel *kernel;
@@ -36,37 +38,69 @@ void kernel_send(void *data, const void *message, size_t size)
     world_in(60, kernel->agent, deliver_to_agent, delivery_free, delivery);
 }
 
-/* When the lease expires, no fenced child may be alive. */
+/* ---- the lease */
+
+uint64_t kernel_lease_end_ms(const struct kernel *kernel)
+{
+    return kernel->warden->alive ? kernel->core->lease()->end_ms : 0;
+}
+
 static void await_lease_end(struct kernel *kernel);
 
+/* When the lease expires, no fenced child may be alive. */
 static void lease_ends(void *data)
 {
     struct kernel *kernel = data;
-    uint64_t now_ms = machine_boot_us(kernel->machine) / 1000;
-    if (!kernel->warden->alive) return;
-    if (now_ms >= kernel->lease_end_ms) checks_lease_ended(kernel->number);
-    else if (world_now() >= kernel->lease_due) await_lease_end(kernel); /* its clock was slowed */
+    if (kernel_lease_end_ms(kernel) == 0) return;
+    if (machine_boot_us(kernel->machine) / 1000 >= kernel_lease_end_ms(kernel))
+        checks_lease_ended(kernel->number);
+    else await_lease_end(kernel); /* it was extended, or its clock was slowed */
 }
 
 static void await_lease_end(struct kernel *kernel)
 {
-    kernel->lease_due = machine_when_boot(kernel->machine, kernel->lease_end_ms * 1000);
+    moment due = machine_when_boot(kernel->machine, kernel_lease_end_ms(kernel) * 1000);
+    if (kernel->lease_due > world_now() && kernel->lease_due <= due) return;
+    kernel->lease_due = due;
     world_at(kernel->lease_due, NULL, lease_ends, NULL, kernel);
 }
 
+void kernel_deliver_leases(struct kernel *kernel)
+{
+    if (kernel->leases.length == 0) return;
+    while (kernel->leases.length > 0) {
+        g_autofree struct warden_lease *lease = g_queue_pop_head(&kernel->leases);
+        kernel->core->set_lease(lease);
+    }
+    await_lease_end(kernel);
+}
+
+static void on_lease_readable(void *kernel)
+{
+    kernel_deliver_leases(kernel);
+}
+
+bool kernel_send_lease(struct kernel *kernel, const struct warden_lease *lease)
+{
+    if (kernel->leases.length >= UNREAD_LEASES_MAX) return false;
+    g_queue_push_tail(&kernel->leases, g_memdup2(lease, sizeof *lease));
+    world_in(60, kernel->warden, on_lease_readable, NULL, kernel);
+    return true;
+}
+
+unsigned kernel_unread_leases(const struct kernel *kernel)
+{
+    return kernel->leases.length;
+}
+
+/* ---- messages to the warden */
+
 static void note_message(struct kernel *kernel, const void *message)
 {
-    const struct warden_lease *lease = message;
-    if (lease->header.kind == WARDEN_START) {
-        const struct warden_start *start = message;
-        const char *program = (const char *)(start + 1);
-        kernel->starting_fence = start->ends_with_lease != 0;
-        kernel->starting_missing = strcmp(program, "/no/such") == 0;
-    } else if (lease->header.kind == WARDEN_LEASE && lease->end_ms > kernel->lease_end_ms) {
-        kernel->lease_end_ms = lease->end_ms;
-        checks_lease(kernel->number, lease->end_ms);
-        await_lease_end(kernel);
-    }
+    const struct warden_start *start = message;
+    if (((const struct warden_header *)message)->kind != WARDEN_START) return;
+    kernel->starting_fence = start->ends_with_lease != 0;
+    kernel->starting_missing = strcmp((const char *)(start + 1), "/no/such") == 0;
 }
 
 ssize_t kernel_receive(void *data, void *buffer, size_t size)
@@ -86,8 +120,12 @@ ssize_t kernel_receive(void *data, void *buffer, size_t size)
 static void deliver_to_warden(void *data)
 {
     struct delivery *delivery = data;
-    if (delivery->generation == delivery->kernel->messages)
-        delivery->kernel->core->agent_readable();
+    struct kernel *kernel = delivery->kernel;
+    if (delivery->generation == kernel->messages) {
+        uint64_t end_ms = kernel_lease_end_ms(kernel);
+        kernel->core->agent_readable();
+        if (kernel_lease_end_ms(kernel) != end_ms) await_lease_end(kernel); /* it was restored */
+    }
     g_free(delivery);
 }
 
@@ -115,5 +153,6 @@ void kernel_on_agent_message(struct kernel *kernel,
 void kernel_forget_messages(struct kernel *kernel)
 {
     kernel->messages++;
+    g_queue_clear_full(&kernel->leases, g_free);
     g_queue_clear_full(&kernel->to_warden, (GDestroyNotify)g_bytes_unref);
 }

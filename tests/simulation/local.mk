@@ -18,9 +18,11 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/faults.c tests/simulation/faults.h \
 	tests/simulation/fake_agent_parts.c tests/simulation/fake_channel.c tests/simulation/fake_channel.h tests/simulation/fake_client.c tests/simulation/fake_raft_io.c \
 	tests/simulation/fake_store.c tests/simulation/fake_system.c tests/simulation/fake_uv.c tests/simulation/loop.h \
+	tests/simulation/fake_witness_socket.c \
 	tests/simulation/http.c tests/simulation/http.h \
 	tests/simulation/kernel.c tests/simulation/kernel.h tests/simulation/kernel_internal.h \
 	tests/simulation/kernel_messages.c tests/simulation/kernel_tasks.c \
+	tests/simulation/lease_checks.c tests/simulation/lease_checks.h \
 	tests/simulation/network.c tests/simulation/network.h \
 	tests/simulation/node.c tests/simulation/node.h \
 	tests/simulation/process_behaviour.c tests/simulation/process_behaviour.h \
@@ -31,11 +33,12 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
-tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible
-# Two shortcuts, for speed. Sanitizers are to see every allocation, and every argument of a trace.
+tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible \
+	-Wl,--wrap=lease_holder_apply_grant -Wl,--wrap=lease_vouched
+# Shortcuts, for speed. Sanitizers are to see every allocation, every argument of a trace, and all JSON.
 if !SANITIZERS
-tests_simulation_simulate_SOURCES += tests/simulation/allocator.c
-tests_simulation_simulate_LDFLAGS += -Wl,--wrap=trace_note
+tests_simulation_simulate_SOURCES += tests/simulation/allocator.c tests/simulation/packed_renewals.c
+tests_simulation_simulate_LDFLAGS += -Wl,--wrap=trace_note -Wl,--wrap=json_encode_text -Wl,--wrap=json_decode_tolerant
 endif
 tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) -ldl
 tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \

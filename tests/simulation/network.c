@@ -8,7 +8,9 @@
 static struct {
     unsigned cuts[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX];
     moment last[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX]; /* delivery of a stream's last one */
+    moment healed[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX];
     struct network_conditions conditions;
+    moment conditions_since;
 } network;
 
 void network_open(void)
@@ -25,6 +27,7 @@ void network_heal(unsigned from, unsigned to)
 {
     g_assert(network.cuts[from][to] > 0);
     network.cuts[from][to]--;
+    network.healed[from][to] = world_now();
 }
 
 bool network_is_cut(unsigned from, unsigned to)
@@ -32,9 +35,17 @@ bool network_is_cut(unsigned from, unsigned to)
     return network.cuts[from][to] > 0;
 }
 
+bool network_is_good_since(unsigned from, unsigned to, moment since)
+{
+    return !network_is_cut(from, to) && network.healed[from][to] <= since &&
+           network.conditions.delay_max == 0 && network.conditions.lost == 0 &&
+           network.conditions_since <= since;
+}
+
 void network_set_conditions(const struct network_conditions *conditions)
 {
     network.conditions = *conditions;
+    network.conditions_since = world_now();
 }
 
 bool network_duplicates(void)

@@ -29,6 +29,11 @@ struct agent_node *node_get(unsigned number)
     return &nodes.all[number - 1];
 }
 
+struct agent_node *node_named(const char *name)
+{
+    return node_get((unsigned)strtoul(name + 1, NULL, 10));
+}
+
 struct agent_node *node_of_process(const struct process *process)
 {
     for (unsigned i = 0; i < nodes.count; i++)
@@ -80,6 +85,7 @@ static void warden_maybe_left(struct agent_node *node)
 static void on_agent_end(void *data)
 {
     struct agent_node *node = data;
+    kernel_deliver_leases(node->kernel);
     agent_disconnected(node);
     kernel_forget_messages(node->kernel);
     if (node->core->shutdown_was_requested() || node->leaving) {
@@ -125,7 +131,10 @@ static void start_agent(void *data)
     struct agent_node *node = data;
     if (node->agent.alive || node->leaving) return;
     process_begin(&node->agent, &node->machine, node->machine.name);
+    moment runs_since = node->renewer.runs_since;
     process_begin(&node->renewer, &node->machine, node->machine.name);
+    if (node->restarts_promptly) node->renewer.runs_since = runs_since;
+    node->restarts_promptly = false;
     node->agent_since = world_now();
     trace("an agent starts");
     world_as(&node->agent, open_agent, node);
@@ -163,6 +172,8 @@ void node_kill_agent(unsigned number)
 {
     struct agent_node *node = node_get(number);
     if (!node->agent.alive) return;
+    node->restarts_promptly =
+        process_runs(&node->renewer) && world_now() - node->agent_since >= LIVED_MS * MILLISECOND;
     end_agent(node);
     if (node->warden.alive) world_in(100, &node->warden, on_agent_end, NULL, node);
 }

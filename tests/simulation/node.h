@@ -17,7 +17,7 @@ struct node_disk {
     GTree *records; /* name → GBytes */
     bool has_lease;
     char lease_boot[40];
-    struct store_lease lease;
+    struct warden_lease lease;
     bool failing;       /* it is full: what is freed may be written again */
     size_t used, space; /* bytes of the records' file, which is appended to; how large it may get */
 };
@@ -37,10 +37,13 @@ struct agent_node {
     unsigned agent_starts;
     uint64_t restart_delay_ms;
     moment agent_since;
-    bool leaving, away; /* it was asked to leave; it is not to be started by itself */
+    bool
+        restarts_promptly; /* its agent was killed while it ran well, and the next is due at once */
+    bool leaving, away;    /* it was asked to leave; it is not to be started by itself */
     const struct warden_link_hooks *hooks; /* of its agent */
     struct warden_link_hooks hooks_copy;
-    struct stop_listener *stop_listener; /* of its agent */
+    struct stop_listener *stop_listener;   /* of its agent */
+    struct witness_socket *witness_socket; /* likewise */
 };
 
 /* `scratch`: a directory that the agents may use. */
@@ -48,6 +51,7 @@ void nodes_open(unsigned count, unsigned first_network, unsigned servers, const 
 void nodes_close(void);
 unsigned nodes_count(void);
 struct agent_node *node_get(unsigned number);
+struct agent_node *node_named(const char *name);
 struct agent_node *node_of_process(const struct process *process);
 
 /* Starts warden and agent, once nothing is left of a former one. */

@@ -8,12 +8,12 @@
 
 struct recovery {
     struct raft_disk disk;
-    moment copied_at;
+    moment copied_at, duration;
     Brood__Command *era; /* NULL: there is no copy */
     void (*done)(void);
 };
 
-struct recovery *recovery_copy(unsigned number, moment lasts)
+struct recovery *recovery_copy(unsigned number, moment lasts, moment outage)
 {
     struct recovery *recovery = g_new0(struct recovery, 1);
     const struct server *server = server_get(number);
@@ -26,8 +26,9 @@ struct recovery *recovery_copy(unsigned number, moment lasts)
         return recovery;
     raft_disk_copy(&recovery->disk, &server->disk);
     recovery->copied_at = world_now();
+    recovery->duration = outage + RECOVERY_DURATION;
     recovery->era = era_command_new(
-        state, state_at_ms(state) + (lasts + RECOVERY_DURATION) / MILLISECOND, NULL);
+        state, state_at_ms(state) + (lasts + recovery->duration) / MILLISECOND, NULL);
     return recovery;
 }
 
@@ -86,5 +87,5 @@ void recovery_begin(struct recovery *recovery, void (*done)(void))
     }
     for (unsigned i = 1; i <= servers_count(); i++)
         server_kill(i);
-    world_in(RECOVERY_DURATION, NULL, recover, recovery_free, recovery);
+    world_in(recovery->duration, NULL, recover, recovery_free, recovery);
 }

@@ -6,8 +6,9 @@
 #include "tests/simulation/world.h"
 
 struct recovery;
-/* Copies the server's directory now, for a loss after `lasts`. */
-struct recovery *recovery_copy(unsigned server, moment lasts);
+/* Copies the server's directory now, for a loss after `lasts`. The recovery begins `outage` later.
+ */
+struct recovery *recovery_copy(unsigned server, moment lasts, moment outage);
 /* Kills all servers, and brings them back a while later; frees the copy. Nothing happens to them
  * where there is none, because the server was down or behind then. */
 void recovery_begin(struct recovery *recovery, void (*done)(void));

@@ -22,29 +22,36 @@ struct setting {
 
 static struct setting draw_setting(uint64_t seed)
 {
-    static const int64_t leases[] = {2000, 3000, 5000, 10000, 10000};
+    static const int64_t leases[] = {2000, 3000, 5000, 7500, 10000};
+    static const unsigned nodes[] = {1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7};
     struct setting setting = {.crashes_one_in = 3 + (unsigned)random_below(RANDOM_FAULTS, 12)};
     bool recoveries = seed >= FIRST_SEED_WITH_RECOVERIES;
     bool gentle = !recoveries && seed % 8 == 0;
-    int64_t lease_ms = leases[random_below(RANDOM_FAULTS, G_N_ELEMENTS(leases))];
-    moment length = random_between(RANDOM_FAULTS, 200, 500) * SECOND;
+    int64_t lease_ms = gentle ? 10000 : leases[random_below(RANDOM_FAULTS, G_N_ELEMENTS(leases))];
+    /* Most of the work is renewals, so time is counted in leases, and most worlds are short and
+     * dense. The long ones have time for rollouts, restart budgets and snapshots. */
+    bool is_long = random_happens(RANDOM_FAULTS, 100);
+    moment lease = (moment)lease_ms * MILLISECOND;
+    moment length = random_between(RANDOM_FAULTS, 7 * lease, 13 * lease) * (is_long ? 4 : 1);
     setting.servers = (struct servers_options){
         .count = random_happens(RANDOM_FAULTS, 150) ? 5 : 3,
-        .lease_ms = gentle ? 10000 : lease_ms,
+        .lease_ms = lease_ms,
         .election_timeout_ms = 600 + 100 * (unsigned)random_below(RANDOM_FAULTS, 5),
         .heartbeat_ms = 200,
-        .snapshot_threshold = random_happens(RANDOM_FAULTS, 500) ? 100 : 400};
-    setting.nodes = 3 + (unsigned)random_below(RANDOM_FAULTS, 3);
-    setting.faults =
-        (struct faults_profile){.gentle = gentle,
-                                .recoveries = recoveries,
-                                .until = length,
-                                .lease = (moment)setting.servers.lease_ms * MILLISECOND,
-                                .gap = random_between(RANDOM_FAULTS, 4, 25) * SECOND};
+        .snapshot_threshold = random_happens(RANDOM_FAULTS, 500) ? 40 : 200};
+    setting.nodes = nodes[random_below(RANDOM_FAULTS, G_N_ELEMENTS(nodes))];
+    setting.faults = (struct faults_profile){
+        .gentle = gentle,
+        .recoveries = recoveries,
+        .until = length,
+        .lease = lease,
+        .gap = random_between(RANDOM_FAULTS, lease / 3, lease) * (is_long ? 2 : 1)};
     setting.workload =
         (struct workload_options){.names = 4 + (unsigned)random_below(RANDOM_FAULTS, 9),
+                                  .lease_ms = lease_ms,
+                                  .gentle = gentle,
                                   .until = length,
-                                  .gap = random_between(RANDOM_FAULTS, 1, 10) * SECOND};
+                                  .gap = random_between(RANDOM_FAULTS, lease / 10, lease)};
     setting.checks =
         (struct checks_options){.lease_ms = setting.servers.lease_ms, .gentle = gentle};
     return setting;
@@ -119,7 +126,9 @@ static bool undrain_all(void)
 static void settle(const struct setting *setting)
 {
     moment begun = world_now();
-    moment bound = begun + 3 * setting->faults.lease + 75 * SECOND; /* a brake holds for 60 s */
+    /* Operators may have set three times the lease, and maintenance for six. A brake holds for 60
+     * s. */
+    moment bound = begun + (3 * 3 + 6) * setting->faults.lease + 75 * SECOND;
     moment last = bound + 320 * SECOND;
     g_autofree char *why = NULL;
     bool waits, undrained = false;

@@ -114,6 +114,18 @@ static char *check_leader(const char *wanted)
     return NULL;
 }
 
+static char *check_witnesses(const char *wanted)
+{
+    const struct server *leader = servers_leader();
+    if (leader == NULL) return g_strdup("there is no leader");
+    const Brood__WitnessSet *set = state_lease_terms(server_state(leader))->witnesses;
+    g_autoptr(GString) names = g_string_new(NULL);
+    for (size_t i = 0; i < witness_set_size(set); i++)
+        g_string_append_printf(names, "%s%s", i > 0 ? "," : "", set->members[i]->name);
+    return strcmp(names->str, wanted) == 0 ? NULL
+                                           : g_strdup_printf("the witnesses are '%s'", names->str);
+}
+
 static char *check_one(char **words)
 {
     guint count = g_strv_length(words);
@@ -122,6 +134,11 @@ static char *check_one(char **words)
     if (count >= 4 && strcmp(words[0], "node") == 0) return check_node(words[1], words[3]);
     if (count == 3 && strcmp(words[0], "leader") == 0) return check_leader(words[2]);
     if (count >= 2 && strcmp(words[1], "runs") == 0) return check_runs(words[0], words + 2);
+    if (count == 3 && strcmp(words[0], "witnesses") == 0) return check_witnesses(words[2]);
+    if (count == 2 && strcmp(words[1], "lives") == 0)
+        return checks_is_running(words[0], &epoch, &node)
+                   ? NULL
+                   : g_strdup_printf("%s does not live", words[0]);
     if (count == 2 && strcmp(words[1], "stands") == 0)
         return checks_is_running(words[0], &epoch, &node) ? g_strdup_printf("%s lives", words[0])
                                                           : NULL;
@@ -196,6 +213,11 @@ static bool do_event(char **words)
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__DRAIN), NULL, NULL);
     } else if (strcmp(verb, "undrain") == 0) {
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+    } else if (strcmp(verb, "confirm-dead") == 0) {
+        workload_confirm_dead(name);
+    } else if (strcmp(verb, "set") == 0) {
+        workload_submit(workload_setting(name, (int64_t)(time_of(words[2]) / MILLISECOND)), NULL,
+                        NULL);
     } else if (strcmp(verb, "fault") == 0) {
         begin_fault(words);
     } else if (strcmp(verb, "crash") == 0) {

@@ -8,12 +8,13 @@
  *     at 20s web runs on n1; web starts 1
  *
  * Events: supervisor NAME [JSON members], put NAME [JSON members], start, stop, restart, delete
- * NAME, crash NAME, move NAME [NODE], drain NODE, undrain NODE, fault KIND TARGET [other N] for
- * TIME, clock MACHINE PPM. What must hold then: NAME runs [on NODE | elsewhere], NAME stands, NAME
- * starts N, NAME restarts N, node NODE is STATE, leader is noted | same | another; `within TIME`
- * before one of them gives it so long. A target may be @NAME (the node where that runs) @leader or
- * @follower. `breaks TEXT` in the first line: the promise may be broken, and is: the words of the
- * failure. */
+ * NAME, crash NAME, move NAME [NODE], drain, undrain, confirm-dead NODE, set lease | max-outage |
+ * maintenance TIME, fault KIND TARGET [other N] for TIME, clock MACHINE PPM. What must hold then:
+ * NAME runs [on NODE | elsewhere], NAME lives (whatever the servers know), NAME stands, NAME starts
+ * N, NAME restarts N, node NODE is STATE, witnesses are NODE,NODE..., leader is noted | same |
+ * another; `within TIME` before one of them gives it so long. A target may be @NAME (the node where
+ * that runs) @leader or @follower. `breaks TEXT` in the first line: the promise may be broken, and
+ * is: the words of the failure. */
 #ifndef BROOD_SIMULATION_SCENARIO_H
 #define BROOD_SIMULATION_SCENARIO_H
 

@@ -108,18 +108,11 @@ static char *registered_text(const struct server *server, const struct apply_res
 
 static char *granted_text(const struct server *server, const struct operation *operation)
 {
-    Brood__LeaseGrant grant = BROOD__LEASE_GRANT__INIT;
-    g_auto(GStrv) addresses = state_server_addresses(shared_state_peek(server->plane->state));
+    Brood__LeaseGrant grant = *operation->result.grant;
     size_t size;
-    grant.has_lease_ms = grant.has_kill_budget_ms = grant.has_assignments_index = true;
-    grant.lease_ms = operation->lease_ms;
-    grant.kill_budget_ms = operation->kill_budget_ms;
-    grant.assignments_index = operation->assignments_index;
     struct server_status status;
     server_status_get(server->plane->status, &status);
     grant.leader = status.leader_http;
-    grant.servers = addresses;
-    grant.n_servers = g_strv_length(addresses);
     return json_encode_text(&grant.base, &size);
 }
 
@@ -195,7 +188,7 @@ static void handle_registration(struct server *server, struct request *request, 
 static void handle_renewal(struct server *server, struct request *request, const char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
-    Brood__LeaseRequest *body = (Brood__LeaseRequest *)json_decode_text(
+    Brood__LeaseRequest *body = (Brood__LeaseRequest *)json_decode_tolerant(
         &brood__lease_request__descriptor, request->body, request->body_size, &fault);
     struct pending *pending = pending_new(server, request);
     g_assert(body != NULL);

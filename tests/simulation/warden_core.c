@@ -316,7 +316,7 @@ static void core_agent_readable(void)
 
 static void core_agent_connected(unsigned starts)
 {
-    link_open(AGENT_SOCKET, starts, fence_lease_end_ms());
+    link_open(AGENT_SOCKET, starts, fence_lease());
 }
 
 static void core_agent_disconnected(void)
@@ -360,6 +360,8 @@ const struct warden_core warden_core = {
     .agent_connected = core_agent_connected,
     .agent_disconnected = core_agent_disconnected,
     .agent_readable = core_agent_readable,
+    .set_lease = fence_set_lease,
+    .lease = fence_lease,
     .on_outcome = core_on_outcome,
     .on_empty = core_on_empty,
     .on_end = core_on_end,

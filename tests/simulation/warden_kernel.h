@@ -58,6 +58,8 @@ struct warden_core {
     void (*agent_connected)(unsigned starts);
     void (*agent_disconnected)(void);
     void (*agent_readable)(void);
+    void (*set_lease)(const struct warden_lease *lease); /* from the lease socket */
+    const struct warden_lease *(*lease)(void);
     void (*on_outcome)(uint32_t slot);
     void (*on_empty)(uint32_t slot);
     void (*on_end)(int pid, int code, int signal);

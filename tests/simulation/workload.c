@@ -1,5 +1,7 @@
 #include "tests/simulation/workload.h"
+#include "base/message.h"
 #include "model/json/json.h"
+#include "model/limits.h"
 #include "model/spec/spec.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
@@ -24,7 +26,7 @@ struct submission {
     gatomicrefcount references;
     char *text;
     Brood__Command *command;
-    unsigned tries, try_number; /* answers to earlier attempts are ignored */
+    unsigned tries_left, try_number; /* answers to earlier attempts are ignored */
     bool known;
     void (*on_result)(void *data, enum fault_code fault);
     void *data;
@@ -73,7 +75,7 @@ static void try_again(void *data)
 static void try_later(struct submission *submission)
 {
     submission->try_number++;
-    if (submission->tries >= TRIES_MAX) return;
+    if (submission->tries_left == 0) return;
     world_in(PAUSE + random_below(RANDOM_WORKLOAD, PAUSE), NULL, try_again, attempt_free,
              attempt_new(submission));
 }
@@ -125,7 +127,7 @@ static void on_timeout(void *data)
 static void try_submission(struct submission *submission)
 {
     struct request *request = g_new0(struct request, 1);
-    submission->tries++;
+    submission->tries_left--;
     request->command_size = brood__command__get_packed_size(submission->command);
     request->command = g_malloc(MAX(request->command_size, 1));
     brood__command__pack(submission->command, request->command);
@@ -151,6 +153,14 @@ static char *describe(const Brood__Command *command)
             command->child_request->node != NULL ? command->child_request->node : "");
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
         return g_strdup_printf("put supervisor %s", command->put_supervisor->spec->name);
+    case BROOD__COMMAND__KIND_PUT_CLUSTER:
+        return g_strdup_printf("set %s %" G_GINT64_FORMAT,
+                               command->put_cluster->has_lease_ms        ? "lease"
+                               : command->put_cluster->has_max_outage_ms ? "max-outage"
+                                                                         : "maintenance",
+                               command->put_cluster->lease_ms +
+                                   command->put_cluster->max_outage_ms +
+                                   command->put_cluster->maintenance_ms);
     case BROOD__COMMAND__KIND_APPLY_MANIFEST: return g_strdup(command->idempotency_key);
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
         return g_strdup_printf("%s d-%" G_GUINT64_FORMAT,
@@ -165,17 +175,24 @@ static char *describe(const Brood__Command *command)
     }
 }
 
-void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum fault_code fault),
-                     void *data)
+static void submit(Brood__Command *command, unsigned tries,
+                   void (*on_result)(void *data, enum fault_code fault), void *data)
 {
     struct submission *submission = g_new0(struct submission, 1);
     g_atomic_ref_count_init(&submission->references);
     submission->command = command;
+    submission->tries_left = tries;
     submission->text = describe(command);
     submission->on_result = on_result;
     submission->data = data;
     try_submission(submission);
     submission_unref(submission);
+}
+
+void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum fault_code fault),
+                     void *data)
+{
+    submit(command, TRIES_MAX, on_result, data);
 }
 
 /* ---- commands */
@@ -241,6 +258,27 @@ Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind)
     command->node_change->name = g_strdup(name);
     command->node_change->kind = kind;
     return command;
+}
+
+Brood__Command *workload_setting(const char *setting, int64_t value_ms)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_CLUSTER);
+    Brood__PutCluster *put = command->put_cluster = message_new(&brood__put_cluster__descriptor);
+    if (strcmp(setting, "lease") == 0) MESSAGE_SET(put, lease_ms, value_ms);
+    else if (strcmp(setting, "max-outage") == 0) MESSAGE_SET(put, max_outage_ms, value_ms);
+    else if (strcmp(setting, "maintenance") == 0) MESSAGE_SET(put, maintenance_ms, value_ms);
+    else g_error("there is no setting '%s'", setting);
+    return command;
+}
+
+void workload_confirm_dead(const char *name)
+{
+    const struct server *leader = servers_leader();
+    const struct node_record *node = leader != NULL ? state_node(server_state(leader), name) : NULL;
+    if (node == NULL) return;
+    Brood__Command *command = workload_node(name, BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD);
+    MESSAGE_SET(command->node_change, session, node->session);
+    submit(command, 1, NULL, NULL);
 }
 
 /* ---- random commands */
@@ -351,6 +389,36 @@ static void submit_more(void *data)
              submit_more, NULL, NULL);
 }
 
+static Brood__Command *draw_setting(void)
+{
+    int64_t lease_ms = workload.options.lease_ms;
+    int64_t least_ms = workload.options.gentle ? lease_ms : MAX(lease_ms / 2, LIMIT_LEASE_MIN_MS);
+    int64_t leases_ms = lease_ms * (int64_t)random_between(RANDOM_WORKLOAD, 1, 6);
+    switch (random_below(RANDOM_WORKLOAD, 12)) {
+    case 0: return workload_setting("max-outage", 0);
+    case 1: return workload_setting("max-outage", leases_ms);
+    case 2:
+    case 3: return workload_setting("max-outage", LIMIT_OUTAGE_DEFAULT_MS);
+    case 4:
+    case 5: return workload_setting("maintenance", leases_ms);
+    case 6: return workload_setting("maintenance", 0);
+    default:
+        return workload_setting(
+            "lease",
+            (int64_t)random_between(RANDOM_WORKLOAD, (uint64_t)least_ms, 3 * (uint64_t)lease_ms));
+    }
+}
+
+/* Every three leases on average. */
+static void change_settings(void *data)
+{
+    (void)data;
+    if (world_now() >= workload.options.until) return;
+    workload_submit(draw_setting(), NULL, NULL);
+    world_in(random_below(RANDOM_WORKLOAD, 6 * (moment)workload.options.lease_ms * MILLISECOND),
+             NULL, change_settings, NULL, NULL);
+}
+
 void workload_open(const struct workload_options *options)
 {
     memset(&workload, 0, sizeof workload);
@@ -362,4 +430,5 @@ void workload_begin(void)
     submit_supervisors();
     if (world_seed() % 3 == 1) rollouts_begin(workload.options.until);
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
+    if (world_seed() / 3 % 3 != 0) world_in(3 * SECOND, NULL, change_settings, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* workload.h — operators: they put, start, stop, restart, move and delete children and drain nodes,
- * through any server, and repeat what had no certain outcome. */
+/* workload.h — operators: they put, start, stop, restart, move and delete children, drain nodes and
+ * change the lease settings, through any server, and repeat what had no certain outcome. */
 #ifndef BROOD_SIMULATION_WORKLOAD_H
 #define BROOD_SIMULATION_WORKLOAD_H
 
@@ -10,8 +10,10 @@
 struct workload_options {
     unsigned network; /* the operators' machine */
     unsigned names;
-    moment until; /* no new submission after that */
-    moment gap;   /* between two commands, on average */
+    int64_t lease_ms; /* at first */
+    bool gentle;      /* it is never set lower */
+    moment until;     /* no new submission after that */
+    moment gap;       /* between two commands, on average */
 };
 void workload_open(const struct workload_options *options);
 /* Starts sending random commands; in every third world also those of rollouts.h. */
@@ -25,5 +27,10 @@ Brood__Command *workload_put(const char *name, const char *spec_json, bool creat
 Brood__Command *workload_supervisor(const char *name, const char *spec_json);
 Brood__Command *workload_child(const char *name, Brood__ChildRequest__Kind kind, const char *node);
 Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind);
+/* `setting` is "lease", "max-outage" or "maintenance". */
+Brood__Command *workload_setting(const char *setting, int64_t value_ms);
+/* Confirms that the node's present session is dead. It is not repeated, because the node may be
+ * running by then. */
+void workload_confirm_dead(const char *name);
 
 #endif

@@ -132,6 +132,7 @@ void process_begin(struct process *process, struct machine *machine, const char 
     process->name = name;
     process->life += 1;
     process->alive = true;
+    process->runs_since = world.now;
     process->stopped = false;
 }
 
@@ -148,6 +149,11 @@ void process_end(struct process *process)
 bool process_runs(const struct process *process)
 {
     return process->alive && !process->stopped && !process->machine->suspended;
+}
+
+bool process_has_run_since(const struct process *process, moment since)
+{
+    return process_runs(process) && process->runs_since <= since;
 }
 
 void process_stop(struct process *process)
@@ -180,6 +186,7 @@ static void enqueue(moment at, struct event *event)
 void process_wake(struct process *process)
 {
     if (!process_runs(process)) return;
+    process->runs_since = world.now;
     for (int timers = 0; timers < 2; timers++) {
         for (GList *at = process->deferred.head; at != NULL; at = at->next) {
             struct event *event = at->data;

@@ -59,14 +59,17 @@ struct process {
     struct machine *machine;
     unsigned life; /* grows at each start and end; events for an earlier life are dropped */
     bool alive;
-    bool stopped;    /* SIGSTOP: its events wait */
-    GQueue deferred; /* struct event * */
+    bool stopped;      /* SIGSTOP: its events wait */
+    moment runs_since; /* its start, or the end of its last pause */
+    GQueue deferred;   /* struct event * */
 };
 void process_begin(struct process *process, struct machine *machine, const char *name);
 void process_end(struct process *process);
 void process_stop(struct process *process);
 void process_continue(struct process *process);
 bool process_runs(const struct process *process);
+/* Whether it has run without a pause from then until now. */
+bool process_has_run_since(const struct process *process, moment since);
 /* Fires the events that were held back, if the process can run again. */
 void process_wake(struct process *process);
 
