@@ -195,7 +195,7 @@ static void open_agent(void)
     if (agent >= 0) close(agent);
     g_assert(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) == 0);
     agent = pair[1];
-    link_open(pair[0], 0, fence_lease_end_ms());
+    link_open(pair[0], 0, fence_lease());
 }
 
 /* What the warden says must be whole messages of its own kinds. */
@@ -387,7 +387,8 @@ void fuzz_seed(GPtrArray *corpus)
         struct warden_forget forget = {.header = {WARDEN_FORGET, sizeof forget},
                                        .identity = identity_of("web")};
         struct warden_header shutdown = {WARDEN_SHUTDOWN, sizeof shutdown};
-        add_lease(input, UINT64_MAX / 2);
+        /* The lease outlasts an input. In every seed, its note would attract most mutations. */
+        if (i == 0) add_lease(input, clock_boot_ms() + 3600000);
         add_start(input, "web", i % 2 == 0, i > 1);
         add_start(input, "db", true, i == 3);
         if (i % 2 == 1) add(input, EVENT_END, "xx", 2);
@@ -403,7 +404,7 @@ void fuzz_seed(GPtrArray *corpus)
         add(input, EVENT_END, "x", 1);
         add(input, EVENT_EMPTY, NULL, 0);
         add(input, EVENT_MESSAGE, &forget, sizeof forget);
-        if (i == 3) add_lease(input, 0);
+        if (i == 0) add_lease(input, 0);
         add(input, EVENT_MESSAGE, &shutdown, sizeof shutdown);
         g_ptr_array_add(corpus, g_bytes_new(input->data, input->len));
     }

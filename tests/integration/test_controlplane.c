@@ -257,8 +257,8 @@ START_TEST(only_the_newest_session_of_a_known_node_is_granted_a_lease)
         ck_assert(call_renew(&call, wanted[i].node, wanted[i].session));
         ck_assert_int_eq(call_wait(&call), wanted[i].code);
         if (wanted[i].code == FAULT_NONE) {
-            ck_assert_int_eq(call.operation.lease_ms, 5000);
-            ck_assert_int_eq(call.operation.kill_budget_ms, 500);
+            ck_assert_int_eq(call.operation.result.grant->duration_ms, 5000);
+            ck_assert_int_eq(call.operation.result.grant->terms->kill_budget_ms, 500);
         }
         call_close(&call);
     }
@@ -309,9 +309,20 @@ static void *run_renewals(void *data)
     return NULL;
 }
 
-START_TEST(many_renewals_share_few_log_entries)
+static int64_t lease_of_terms_ms(void)
+{
+    int64_t lease_ms = state_lease_terms(shared_state_read(world.plane->state))->lease_ms;
+    shared_state_done(world.plane->state);
+    return lease_ms;
+}
+
+START_TEST(renewals_share_reads_and_write_no_log_entry)
 {
     struct renewer renewers[10];
+    /* So long that the node does not turn silent, which would be recorded. */
+    ck_assert_int_eq(propose(&world, put_settings("{'lease_ms':300000}")), FAULT_NONE);
+    while (lease_of_terms_ms() != 300000)
+        g_usleep(10000);
     uint64_t session = register_n1();
     uint64_t before = settled_commit_index(), began_ms = clock_boot_ms();
     for (int i = 0; i < 10; i++) {
@@ -321,10 +332,9 @@ START_TEST(many_renewals_share_few_log_entries)
     for (int i = 0; i < 10; i++)
         pthread_join(renewers[i].thread, NULL);
     uint64_t took_ms = clock_boot_ms() - began_ms;
-    uint64_t after = settled_commit_index();
-    ck_assert_uint_le(after - before, took_ms / 50 + 3);
-    /* Ten in a row cannot share one: each is granted after an entry that came after it. */
-    ck_assert_uint_ge(after - before, 10);
+    ck_assert_uint_eq(settled_commit_index(), before);
+    /* Ten in a row cannot share a read, and reads for renewals are 100 ms apart. */
+    ck_assert_uint_ge(took_ms, 9 * 100);
     ck_assert_msg(took_ms < 20000, "100 renewals took %u ms", (unsigned)took_ms);
 }
 END_TEST
@@ -428,7 +438,7 @@ int main(void)
     tcase_add_test(running, only_the_newest_session_of_a_known_node_is_granted_a_lease);
     tcase_add_loop_test(
         running, entries_of_many_children_share_a_batch_only_when_they_have_waited_long, 0, 2);
-    tcase_add_test(running, many_renewals_share_few_log_entries);
+    tcase_add_test(running, renewals_share_reads_and_write_no_log_entry);
     tcase_add_test(running, a_command_that_is_too_large_is_refused_and_harms_nobody);
     tcase_add_test(running, the_largest_commands_are_stored);
     tcase_add_test(running, a_wrong_command_is_refused_and_harms_nobody);

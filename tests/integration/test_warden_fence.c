@@ -12,6 +12,7 @@
 /* Nor does it always give the warden its turn in time, or the one that dies. To the millisecond the
  * fence is looked at in tests/unit/warden and in the simulation. */
 #define LATE_MS 3000
+#define HOUR_MS 3600000
 
 static const char *const sleeper[] = {"sleep", "1000", NULL};
 static const char *const stubborn[] = {"sh", "-c", "trap '' TERM; echo 1; sleep 1000; sleep 1000",
@@ -43,9 +44,9 @@ START_TEST(the_fence_holds_while_the_agent_is_halted)
     rig_await_death(wild);
     ck_assert(rig_is_alive(held));
     kill(rig->relay, SIGCONT);
-    /* Asked to end at end − T/10 − T/4, and killed at end − T/10. */
+    /* Asked to end at end − T/10 − T/3, and killed at end − T/10. */
     struct received exited = rig_expect(rig, WARDEN_EXITED, "tame");
-    ck_assert_uint_ge(exited.exited.ended_ms, end_ms - LEASE_MS / 10 - LEASE_MS / 4);
+    ck_assert_uint_ge(exited.exited.ended_ms, end_ms - LEASE_MS / 10 - LEASE_MS / 3);
     ck_assert_int_eq(exited.exited.signal, SIGTERM);
     ck_assert_uint_eq(exited.exited.fenced, 1);
     rig_expect(rig, WARDEN_EMPTY, "tame");
@@ -73,7 +74,7 @@ START_TEST(the_fence_holds_while_there_is_no_agent)
     rig_lose_agent(rig);
     rig_await_death(wild);
     rig_await_agent(rig);
-    ck_assert_uint_eq(rig->hello.lease_end_ms, end_ms);
+    ck_assert_uint_eq(rig->hello.lease.end_ms, end_ms);
     struct received child = rig_expect(rig, WARDEN_CHILD, "wild");
     ck_assert_uint_eq(child.child.ended, 1);
     rig_expect(rig, WARDEN_READY, NULL);
@@ -320,13 +321,12 @@ END_TEST
 START_TEST(a_renewal_moves_the_fence)
 {
     struct rig *rig = rig_open();
-    uint64_t first_end_ms = rig_now_ms() + LEASE_MS / 2;
-    rig_lease(rig, first_end_ms, LEASE_MS / 2);
+    uint64_t end_ms = rig_now_ms() + LEASE_MS / 2 + 300;
+    rig_renew(rig, end_ms - 300, LEASE_MS / 2, "");
     pid_t tame = start_fenced(rig, "tame", true, sleeper);
-    rig_lease(rig, first_end_ms + 300, LEASE_MS / 2 + 300);
-    rig_lease(rig, first_end_ms - 100, LEASE_MS / 2 + 300); /* late: changes nothing */
+    rig_renew(rig, end_ms, LEASE_MS / 2, "");
     rig_await_death(tame);
-    ck_assert_uint_ge(rig_now_ms(), first_end_ms + 300 - (LEASE_MS / 2 + 300) * 35 / 100 - 1);
+    ck_assert_uint_ge(rig_now_ms(), end_ms - LEASE_MS / 2 / 10 - LEASE_MS / 2 / 3);
     rig_free(rig);
 }
 END_TEST
@@ -352,19 +352,62 @@ START_TEST(what_could_not_be_ended_in_time_is_not_started)
     expect_refused(rig, "late");
     rig_lease(rig, rig_now_ms() + 1, LEASE_MS); /* over before anything can be done */
     expect_refused(rig, "past");
-    ck_assert_uint_eq(rig->hello.lease_end_ms, 0);
+    ck_assert_uint_eq(rig->hello.lease.end_ms, 0);
     rig_free(rig);
 }
 END_TEST
 
-START_TEST(a_lease_cannot_reach_further_than_its_length)
+START_TEST(a_lease_that_no_cluster_can_grant_is_refused)
 {
     struct rig *rig = rig_open();
-    rig_lease(rig, rig_now_ms() + 1000 * LEASE_MS, LEASE_MS / 2);
-    start_fenced(rig, "wild", true, stubborn);
-    uint64_t latest_ms = rig_now_ms() + LEASE_MS / 2; /* the lease was heard of before */
+    rig_renew(rig, UINT64_MAX / 2, LEASE_MS, "");
+    expect_refused(rig, "web");
+    rig_free(rig);
+}
+END_TEST
+
+/* The second time the warden is halted, and its guardian has to wake up earlier. */
+START_TEST(a_shorter_lease_brings_the_fence_forward)
+{
+    struct rig *rig = rig_open();
+    bool halts = _i == 1 && !rig->hello.weak;
+    rig_renew(rig, rig_now_ms() + HOUR_MS, LEASE_MS, "");
+    pid_t wild = start_fenced(rig, "wild", true, stubborn);
+    uint64_t end_ms = rig_now_ms() + 1000;
+    rig_renew(rig, end_ms, LEASE_MS, "");
+    if (halts) kill(rig->warden, SIGSTOP);
+    rig_await_death(wild);
+    ck_assert_uint_ge(rig_now_ms(), end_ms - LEASE_MS / 10);
+    ck_assert_uint_lt(rig_now_ms(), end_ms + LATE_MS);
+    kill(rig->warden, SIGCONT);
+    rig_free(rig);
+}
+END_TEST
+
+START_TEST(the_next_agent_receives_the_last_lease_with_its_note)
+{
+    struct rig *rig = rig_open();
+    uint64_t end_ms = rig_now_ms() + HOUR_MS;
+    rig_renew(rig, end_ms, LEASE_MS, "first");
+    rig_renew(rig, end_ms, LEASE_MS, "second");
+    rig_lose_agent(rig);
+    rig_await_ready(rig);
+    ck_assert_uint_eq(rig->hello.lease.end_ms, end_ms);
+    ck_assert_uint_eq(rig->hello.lease.lease_ms, LEASE_MS);
+    ck_assert_uint_eq(rig->hello.lease.note_size, strlen("second"));
+    ck_assert_mem_eq(rig->hello.lease.note, "second", strlen("second"));
+    rig_free(rig);
+}
+END_TEST
+
+/* It was saved before the renewal, which may have shortened it. */
+START_TEST(a_lease_on_the_main_socket_is_ignored_after_a_renewal)
+{
+    struct rig *rig = rig_open();
+    rig_renew(rig, rig_now_ms(), LEASE_MS, "");
     rig_expect(rig, WARDEN_FENCED, NULL);
-    ck_assert_uint_lt(rig_expect(rig, WARDEN_EXITED, "wild").exited.ended_ms, latest_ms + LATE_MS);
+    rig_lease(rig, rig_now_ms() + HOUR_MS, LEASE_MS);
+    expect_refused(rig, "web");
     rig_free(rig);
 }
 END_TEST
@@ -403,6 +446,9 @@ TCase *test_warden_lease(void)
     tcase_add_test(lease, what_outlives_the_lease_is_told_and_starves_the_watchdog);
     tcase_add_test(lease, a_renewal_moves_the_fence);
     tcase_add_test(lease, what_could_not_be_ended_in_time_is_not_started);
-    tcase_add_test(lease, a_lease_cannot_reach_further_than_its_length);
+    tcase_add_test(lease, a_lease_that_no_cluster_can_grant_is_refused);
+    tcase_add_loop_test(lease, a_shorter_lease_brings_the_fence_forward, 0, 2);
+    tcase_add_test(lease, the_next_agent_receives_the_last_lease_with_its_note);
+    tcase_add_test(lease, a_lease_on_the_main_socket_is_ignored_after_a_renewal);
     return lease;
 }

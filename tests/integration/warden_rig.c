@@ -4,12 +4,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/sockios.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -69,6 +71,7 @@ void rig_main(int argc, char **argv)
     if (connect(relay_line, (struct sockaddr *)&address, sizeof address) != 0) _exit(1);
     signal(SIGINT, report_leave);
     send_socket(relay_line, WARDEN_SOCKET_FD);
+    send_socket(relay_line, WARDEN_LEASE_FD);
     char byte;
     while (read(relay_line, &byte, 1) < 0 && errno == EINTR) {}
     _exit(0);
@@ -118,7 +121,7 @@ static struct rig *rig_prepare(void)
 {
     struct rig *rig = calloc(1, sizeof *rig);
     ck_assert_ptr_nonnull(rig);
-    rig->socket = rig->relay_line = -1;
+    rig->socket = rig->lease_socket = rig->relay_line = -1;
     strcpy(rig->directory, "/tmp/brood-test-warden-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(rig->directory));
     snprintf(rig->path, sizeof rig->path, "%s/relay", rig->directory);
@@ -164,8 +167,9 @@ struct rig *rig_open(void)
 static void close_agent(struct rig *rig)
 {
     if (rig->socket >= 0) close(rig->socket);
+    if (rig->lease_socket >= 0) close(rig->lease_socket);
     if (rig->relay_line >= 0) close(rig->relay_line);
-    rig->socket = rig->relay_line = -1;
+    rig->socket = rig->lease_socket = rig->relay_line = -1;
 }
 
 void rig_leave(struct rig *rig)
@@ -211,11 +215,9 @@ static void await_readable(int descriptor)
     ck_assert_msg(ready == 1, "nothing has come in %d ms", TEST_TIMEOUT_MS);
 }
 
-static void await_relay(struct rig *rig)
+static int receive_socket(struct rig *rig)
 {
-    await_readable(rig->listener);
-    rig->relay_line = accept4(rig->listener, NULL, NULL, SOCK_CLOEXEC);
-    ck_assert_int_ge(rig->relay_line, 0);
+    int socket;
     await_readable(rig->relay_line);
     union {
         struct cmsghdr header;
@@ -228,7 +230,17 @@ static void await_relay(struct rig *rig)
                             .msg_controllen = sizeof control};
     ck_assert_int_eq(recvmsg(rig->relay_line, &header, MSG_CMSG_CLOEXEC), sizeof rig->relay);
     ck_assert_ptr_nonnull(CMSG_FIRSTHDR(&header));
-    memcpy(&rig->socket, CMSG_DATA(&control.header), sizeof rig->socket);
+    memcpy(&socket, CMSG_DATA(&control.header), sizeof socket);
+    return socket;
+}
+
+static void await_relay(struct rig *rig)
+{
+    await_readable(rig->listener);
+    rig->relay_line = accept4(rig->listener, NULL, NULL, SOCK_CLOEXEC);
+    ck_assert_int_ge(rig->relay_line, 0);
+    rig->socket = receive_socket(rig);
+    rig->lease_socket = receive_socket(rig);
 }
 
 void rig_await_agent(struct rig *rig)
@@ -341,6 +353,21 @@ void rig_lease(struct rig *rig, uint64_t end_ms, uint64_t lease_ms)
                                  .end_ms = end_ms,
                                  .lease_ms = lease_ms};
     rig_send(rig, &lease, sizeof lease);
+}
+
+void rig_renew(struct rig *rig, uint64_t end_ms, uint64_t lease_ms, const char *note)
+{
+    struct warden_lease lease = {.header = {.kind = WARDEN_LEASE, .size = sizeof lease},
+                                 .end_ms = end_ms,
+                                 .lease_ms = lease_ms,
+                                 .note_size = strlen(note)};
+    memcpy(lease.note, note, lease.note_size);
+    /* As the agent does: when the warden has read the second, it has acted on the first. */
+    for (int i = 0; i < 2; i++)
+        ck_assert_int_eq(send(rig->lease_socket, &lease, sizeof lease, MSG_NOSIGNAL), sizeof lease);
+    uint64_t deadline_ms = rig_now_ms() + TEST_TIMEOUT_MS;
+    for (int unread; ioctl(rig->lease_socket, SIOCOUTQ, &unread) != 0 || unread > 0; pause_ms(1))
+        ck_assert_msg(rig_now_ms() < deadline_ms, "the warden does not read the lease");
 }
 
 bool rig_receive(struct rig *rig, struct received *received)

@@ -17,8 +17,9 @@ struct rig {
     char path[96];        /* where relays announce themselves */
     int listener;
     pid_t relay;
-    int relay_line; /* "L" comes when the relay is told to leave; closing it ends the relay */
-    int socket;     /* the agent's end; -1 while there is no agent */
+    int relay_line;   /* "L" comes when the relay is told to leave; closing it ends the relay */
+    int socket;       /* the agent's end; -1 while there is no agent */
+    int lease_socket; /* likewise */
     struct warden_hello hello;
     unsigned listed; /* how many WARDEN_CHILD came before READY */
 };
@@ -84,7 +85,10 @@ void rig_start(struct rig *rig, const struct rig_child *child);
 /* `script` for /bin/sh, epoch 1, incarnation 1, no fence. */
 void rig_start_script(struct rig *rig, const char *name, const char *script);
 void rig_stop(struct rig *rig, const char *name, int signal, int64_t kill_after_ms);
+/* On the main socket, so that it is handled before a start that follows. */
 void rig_lease(struct rig *rig, uint64_t end_ms, uint64_t lease_ms);
+/* On the lease socket, with a note. Returns when the warden has acted on it. */
+void rig_renew(struct rig *rig, uint64_t end_ms, uint64_t lease_ms, const char *note);
 /* False: the socket is full. */
 bool rig_try_send(struct rig *rig, const void *message, size_t size);
 void rig_send(struct rig *rig, const void *message, size_t size);

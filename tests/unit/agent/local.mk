@@ -4,6 +4,7 @@ check_PROGRAMS += tests/unit/agent/test_agent
 tests_unit_agent_test_agent_SOURCES = \
 	tests/lib/busy_daemon.c tests/lib/busy_daemon.h \
 	tests/lib/cases.c tests/lib/cases.h \
+	tests/lib/terms.c tests/lib/terms.h \
 	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
 	tests/unit/agent/suites.h \

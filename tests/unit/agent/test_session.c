@@ -1,6 +1,5 @@
 #include "agent/session/session.h"
 #include "base/clock.h"
-#include "base/hash.h"
 #include "client/endpoints.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/fake_server.h"
@@ -15,6 +14,7 @@ struct control_plane {
     _Atomic unsigned session;
     _Atomic unsigned first_index, next_index; /* of the assignments: to index=0, and then */
     _Atomic unsigned registrations, renewals, reports, leavings;
+    _Atomic uint64_t first_renewal_ms; /* when it arrived */
     char *last_report;
     _Atomic bool holds_renewals, holds_assignments; /* it responds to none for now */
     const char *other;                              /* another server's address, or NULL */
@@ -26,7 +26,7 @@ static struct control_plane plane;
 static struct session *session;
 static struct reports *reports;
 static GString *hook_log; /* what the hooks were called with */
-static uint64_t lease_end_ms, renew_at_ms;
+static uint64_t lease_end_ms, first_lease_end_ms;
 static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
 
@@ -67,15 +67,24 @@ static void wait_while(const _Atomic bool *holds)
         g_usleep(1000);
 }
 
-static struct fake_response renew(struct control_plane *p)
+/* The length of the lease also serves as the version of the terms. */
+static struct fake_response renew(struct control_plane *p, const char *body)
 {
+    if (p->first_renewal_ms == 0) p->first_renewal_ms = clock_boot_ms();
     wait_while(&p->holds_renewals);
     if (refuses(p, p->lease_status)) return respond_with(p->lease_status, "{}");
     p->renewals += 1;
+    unsigned ms = lease_ms;
+    g_autofree char *known = g_strdup_printf("\"terms_version\":%u,", ms);
+    g_autofree char *terms = g_strdup_printf(
+        "\"terms\":{\"version\":%u,\"lease_ms\":%u,\"kill_budget_ms\":500,\"renew_ms\":%u,"
+        "\"longest\":{\"lease_ms\":%u}},",
+        ms, ms, MIN(ms / 20, 2000), ms);
     return respond_with(200,
-                        "{\"lease_ms\":%u,\"kill_budget_ms\":500,\"assignments_index\":1,"
+                        "{\"duration_ms\":%u,%s\"assignments_index\":1,"
                         "\"servers\":[],\"leader\":\"%s\"}",
-                        lease_ms, p->leader != NULL ? p->leader : "");
+                        ms, strstr(body, known) == NULL ? terms : "",
+                        p->leader != NULL ? p->leader : "");
 }
 
 static struct fake_response assignments(struct control_plane *p)
@@ -102,7 +111,7 @@ static struct fake_response handle(const char *method, const char *target, const
 {
     ck_assert(g_str_has_prefix(target, "/v1/agents/n1"));
     if (strcmp(method, "PUT") == 0) return register_node(data);
-    if (g_str_has_suffix(target, "/lease")) return renew(data);
+    if (g_str_has_suffix(target, "/lease")) return renew(data, body);
     if (g_str_has_suffix(target, "/assignments")) return assignments(data);
     ck_assert(g_str_has_suffix(target, "/reports"));
     return report(data, body);
@@ -129,7 +138,7 @@ static void on_lease(const struct lease *lease, void *data)
 {
     (void)data;
     lease_end_ms = lease->end_ms;
-    renew_at_ms = lease->renew_at_ms;
+    if (first_lease_end_ms == 0) first_lease_end_ms = lease->end_ms;
 }
 
 static bool warden_has_read(void *data)
@@ -176,7 +185,7 @@ static void open_session(const char *servers)
                                   on_left,  on_servers,     warden_has_read};
     session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
-    session_start(session, &(struct lease){.end_ms = 0});
+    session_start(session, &(struct warden_lease){.end_ms = 0}, "127.0.0.1:0", NULL);
 }
 
 static void set_up(void)
@@ -186,7 +195,7 @@ static void set_up(void)
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
     hook_log = g_string_new(NULL);
-    lease_end_ms = unread = 0;
+    lease_end_ms = first_lease_end_ms = unread = 0;
     lease_ms = 4000;
 }
 
@@ -236,8 +245,8 @@ START_TEST(it_registers_renews_and_fetches)
     ck_assert(g_str_has_prefix(hook_log->str, "registered 10; "));
     ck_assert_uint_ge(lease_end_ms, before_ms + 4000);
     ck_assert_uint_le(lease_end_ms, clock_boot_ms() + 4000);
-    UNTIL(plane.renewals >= 3); /* at once, at its phase, and a fifth of the lease later */
-    ck_assert_uint_ge(clock_boot_ms() - before_ms, 800);
+    UNTIL(plane.renewals >= 7); /* at once, to acknowledge the terms, and then every T/20 */
+    ck_assert_uint_ge(clock_boot_ms() - before_ms, 3 * 4000 / 20);
     ck_assert_ptr_nonnull(strstr(known_servers, "127.0.0.1:")); /* to be kept for its next start */
 }
 END_TEST
@@ -268,6 +277,7 @@ static void pair_open(struct pair *pair, unsigned first_index)
 static void pair_close(struct pair *pair)
 {
     pair->initial->holds_renewals = pair->initial->holds_assignments = false;
+    pair->other->holds_renewals = false;
     session_close(session);
     uv_run(&loop, UV_RUN_DEFAULT);
     session = NULL;
@@ -289,13 +299,40 @@ START_TEST(a_slow_renewal_is_sent_to_a_second_server_as_well)
     lease_ms = 4000; /* from the first renewal on */
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_lt(clock_boot_ms() - before_ms, 8000);
-    ck_assert_uint_eq(pair.other->renewals, 1);
-    ck_assert_uint_ge(lease_end_ms,
+    ck_assert_uint_eq(pair.initial->renewals, 0);
+    ck_assert_uint_ge(first_lease_end_ms,
                       before_ms + 4000 + lease_ms); /* counted from the second request */
-    lease_end_ms = 0;
-    UNTIL(lease_end_ms != 0);
-    ck_assert_uint_ge(pair.other->renewals, 2);
+    UNTIL(pair.other->renewals >= 2);
     pair_close(&pair);
+}
+END_TEST
+
+START_TEST(the_first_request_still_counts_after_the_second_has_left)
+{
+    struct pair pair;
+    pair_open(&pair, 0);
+    lease_ms = 80000;
+    pair.initial->holds_renewals = pair.other->holds_renewals = true;
+    open_session(pair.servers);
+    while (pair.other->first_renewal_ms == 0) { /* no event tells the loop of that */
+        uv_run(&loop, UV_RUN_NOWAIT);
+        g_usleep(10000);
+    }
+    pair.initial->holds_renewals = false;
+    UNTIL(lease_end_ms != 0);
+    ck_assert_uint_le(first_lease_end_ms, pair.initial->first_renewal_ms + lease_ms);
+    pair_close(&pair);
+}
+END_TEST
+
+START_TEST(new_terms_shorten_the_lease)
+{
+    lease_ms = 20000;
+    open_session(fake_server_address(plane.server));
+    UNTIL(lease_end_ms != 0);
+    lease_ms = 4000;
+    UNTIL(lease_end_ms < first_lease_end_ms);
+    ck_assert_uint_eq(session_lease_view(session).message.lease_ms, 4000);
 }
 END_TEST
 
@@ -316,11 +353,10 @@ START_TEST(a_leader_is_tried_so_early_that_the_hedged_request_is_on_time)
     pair_open(&pair, 0);
     lease_ms = 80000;
     plane.leader = plane.other, pair.second.leader = pair.second.other; /* each names the other */
+    uint64_t before_ms = clock_boot_ms();
     open_session(pair.servers);
-    UNTIL(lease_end_ms != 0);
-    uint64_t period_ms = lease_ms / 5, phase_ms = hash_pair("n1", "") % period_ms;
-    uint64_t hedged_ms = (renew_at_ms + lease_ms / 20) % period_ms;
-    ck_assert_uint_eq(hedged_ms, phase_ms);
+    UNTIL(plane.renewals + pair.second.renewals >= 12);
+    ck_assert_uint_lt(clock_boot_ms() - before_ms, 9 * 2000); /* at the usual interval */
     pair_close(&pair);
 }
 END_TEST
@@ -521,6 +557,8 @@ Suite *suite_session(void)
     tcase_add_checked_fixture(servers, set_up, tear_down);
     tcase_add_test(servers, it_registers_renews_and_fetches);
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
+    tcase_add_test(servers, the_first_request_still_counts_after_the_second_has_left);
+    tcase_add_test(servers, new_terms_shorten_the_lease);
     tcase_add_test(servers, renewals_go_to_the_leader_that_a_grant_names);
     tcase_add_test(servers, a_leader_is_tried_so_early_that_the_hedged_request_is_on_time);
     tcase_add_test(servers, only_a_lease_that_has_ended_waits_for_the_warden_to_read);

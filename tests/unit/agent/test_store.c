@@ -228,28 +228,28 @@ END_TEST
 START_TEST(a_copied_directory_is_another_agent)
 {
     save("web epoch=5");
-    ck_assert(store_save_lease(store, &(struct store_lease){1234567, 10000, 500}, NULL));
+    ck_assert(store_save_lease(store, &(struct warden_lease){.end_ms = 1234567}, NULL));
     g_autofree char *id = g_strdup(store_identity(store)->id);
     g_autofree char *copy = g_dir_make_tmp("brood-store-XXXXXX", NULL);
     static const char *const names[] = {"agent-id", "instances", "children.records", "lease"};
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
         copy_file(copy, names[i]);
     struct store *first = store;
-    struct store_lease lease;
+    struct warden_lease lease;
     store = store_open(copy, NULL, NULL);
     ck_assert_ptr_nonnull(store);
     ck_assert(store_identity(store)->was_copied);
     ck_assert_str_ne(store_identity(store)->id, id);
     ck_assert_uint_eq(store_identity(store)->former->len, 0);
     expect_records("");
-    ck_assert(!store_read_lease(store, &lease));
+    ck_assert(!store_take_lease(store, &lease));
     store_close(store);
     folder_remove(copy, NULL);
     store = first;
     open_again();
     ck_assert_str_eq(store_identity(store)->id, id);
     expect_records("web:5 ");
-    ck_assert(store_read_lease(store, &lease));
+    ck_assert(store_take_lease(store, &lease));
 }
 END_TEST
 
@@ -360,19 +360,25 @@ START_TEST(a_file_that_cannot_be_written_anew_stays)
 }
 END_TEST
 
-START_TEST(a_lease_is_kept_within_one_boot)
+START_TEST(a_lease_is_kept_within_one_boot_and_read_once)
 {
-    struct store_lease lease = {.end_ms = 0};
-    ck_assert(!store_read_lease(store, &lease));
-    ck_assert(store_save_lease(store, &(struct store_lease){1234567, 10000, 500}, NULL));
-    ck_assert(store_read_lease(store, &lease));
-    ck_assert_uint_eq(lease.end_ms, 1234567);
-    ck_assert_uint_eq(lease.kill_budget_ms, 500);
+    const struct warden_lease saved = {.end_ms = 1234567, .note_size = 4, .note = "note"};
+    struct warden_lease lease;
     g_autofree char *path = g_build_filename(directory, "lease", NULL);
-    ck_assert(g_file_set_contents(path, "other-boot 1234567 10000 500\n", -1, NULL));
-    ck_assert(!store_read_lease(store, &lease));
-    ck_assert(g_file_set_contents(path, "", -1, NULL));
-    ck_assert(!store_read_lease(store, &lease));
+    g_autofree char *text = NULL;
+    ck_assert(!store_take_lease(store, &lease));
+    ck_assert(store_save_lease(store, &saved, NULL));
+    ck_assert(g_file_get_contents(path, &text, NULL, NULL));
+    ck_assert(store_take_lease(store, &lease));
+    ck_assert_mem_eq(&lease, &saved, sizeof saved);
+    ck_assert(!store_take_lease(store, &lease));
+    for (gssize size = 0; size <= 200; size += 200) {
+        ck_assert(g_file_set_contents(path, text, size, NULL));
+        ck_assert(!store_take_lease(store, &lease));
+    }
+    text[0] = 'x'; /* another boot */
+    ck_assert(g_file_set_contents(path, text, -1, NULL));
+    ck_assert(!store_take_lease(store, &lease));
 }
 END_TEST
 
@@ -422,7 +428,7 @@ Suite *suite_store(void)
     tcase_add_test(records, a_full_disk_keeps_what_it_has);
     tcase_add_test(records, an_end_is_noted_on_a_full_disk_and_keeps_its_incarnation);
     tcase_add_test(records, a_file_that_cannot_be_written_anew_stays);
-    tcase_add_test(records, a_lease_is_kept_within_one_boot);
+    tcase_add_test(records, a_lease_is_kept_within_one_boot_and_read_once);
     tcase_add_test(records, a_directory_that_cannot_be_made_is_an_error);
     tcase_add_test(records, no_write_begins_while_another_one_hangs);
     suite_add_tcase(suite, records);

@@ -4,17 +4,23 @@
 #include <stddef.h>
 #include <string.h>
 
+static void expect_next(const struct endpoints *endpoints, const char *url)
+{
+    g_auto(GStrv) urls = endpoints_urls(endpoints, "");
+    ck_assert_str_eq(urls[1 % g_strv_length(urls)], url);
+}
+
 START_TEST(addresses_with_and_without_a_scheme_are_accepted)
 {
     struct endpoints *endpoints =
         endpoints_new("127.0.0.1:4700, http://[::1]:4710/,HTTP://db-1.x:1");
     ck_assert_ptr_nonnull(endpoints);
     ck_assert_str_eq(endpoints_current(endpoints), "http://127.0.0.1:4700");
-    ck_assert_str_eq(endpoints_second(endpoints), "http://[::1]:4710");
+    expect_next(endpoints, "http://[::1]:4710");
     endpoints_failed(endpoints);
     endpoints_failed(endpoints);
     ck_assert_str_eq(endpoints_current(endpoints), "http://db-1.x:1");
-    ck_assert_str_eq(endpoints_second(endpoints), "http://127.0.0.1:4700");
+    expect_next(endpoints, "http://127.0.0.1:4700");
     endpoints_free(endpoints);
 }
 END_TEST
@@ -107,7 +113,7 @@ END_TEST
 START_TEST(one_alone_waits_after_each_failure)
 {
     struct endpoints *endpoints = endpoints_new("a:1");
-    ck_assert_str_eq(endpoints_second(endpoints), "http://a:1");
+    expect_next(endpoints, "http://a:1");
     ck_assert_uint_eq(endpoints_failed(endpoints), 100);
     ck_assert_uint_eq(endpoints_failed(endpoints), 200);
     endpoints_free(endpoints);
@@ -120,7 +126,7 @@ START_TEST(a_new_list_keeps_the_current_one_where_it_is_still_in_it)
     endpoints_failed(endpoints);
     endpoints_update(endpoints, (const char *const[]){"c:1", "b:1", "c:1", "bad", NULL}, 5);
     ck_assert_str_eq(endpoints_current(endpoints), "http://b:1");
-    ck_assert_str_eq(endpoints_second(endpoints), "http://c:1");
+    expect_next(endpoints, "http://c:1");
     endpoints_update(endpoints, (const char *const[]){"d:1"}, 1);
     ck_assert_str_eq(endpoints_current(endpoints), "http://d:1");
     endpoints_free(endpoints);
@@ -139,7 +145,7 @@ START_TEST(the_initial_servers_are_tried_again_when_no_other_responds)
     ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");
     endpoints_succeeded(endpoints);
     endpoints_update(endpoints, (const char *const[]){"a:1", "d:1"}, 2);
-    ck_assert_str_eq(endpoints_second(endpoints), "http://d:1");
+    expect_next(endpoints, "http://d:1");
     endpoints_free(endpoints);
 }
 END_TEST
@@ -150,7 +156,7 @@ START_TEST(an_empty_or_malformed_list_changes_nothing)
     endpoints_update(endpoints, NULL, 0);
     endpoints_update(endpoints, (const char *const[]){"bad", "also bad"}, 2);
     ck_assert_str_eq(endpoints_current(endpoints), "http://a:1");
-    ck_assert_str_eq(endpoints_second(endpoints), "http://b:1");
+    expect_next(endpoints, "http://b:1");
     endpoints_free(endpoints);
 }
 END_TEST

@@ -9,7 +9,8 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_leases
-tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c
+tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c \
+	tests/lib/terms.c tests/lib/terms.h tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_unit_controlplane_test_leases_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_tolerance

@@ -1,4 +1,5 @@
 /* Which nodes are set aside, and for what they are not. */
+#include "base/message.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/scheduler.h"
 #include "raft_fsm/penalties.h"
@@ -60,28 +61,35 @@ START_TEST(children_that_fail_everywhere_are_no_fault_of_a_node)
 }
 END_TEST
 
+static void renew_stalled(uint64_t session, const struct agent_stall *stall, uint64_t now_ms)
+{
+    const struct lease_renewal renewal = {.node = "n1", .session = session, .stall = *stall};
+    message_autofree Brood__LeaseGrant *grant = leases_renew(leases, &renewal, 1, now_ms, 0);
+    ck_assert_ptr_nonnull(grant);
+}
+
 START_TEST(a_node_whose_agent_hangs_is_set_aside_until_it_gets_on)
 {
     struct agent_stall stall = {.stalled_ms = 2999, .waited_ms = 2999, .waits_for = "writing"};
     add_node("n1", "a");
     uint64_t session = state_node(state, "n1")->session;
     leases = leases_new();
-    leases_configure(leases, 10000, 500);
+    leases_configure(leases, state, 1000);
     leases_grant(leases, "n1", session, 1000);
-    leases_note_stall(leases, "n1", session, &stall);
+    renew_stalled(session, &stall, 1000);
     ck_assert_uint_eq(judge(120000), 0);
     stall.stalled_ms = 3000;
-    leases_note_stall(leases, "n1", session, &stall);
+    renew_stalled(session, &stall, 1000);
     ck_assert_uint_eq(judge(120000), 1);
     ck_assert_uint_eq(judge(120000), 0);
     ck_assert(
         g_str_has_prefix(state_node(state, "n1")->aside_reason, "its agent hangs, writing: "));
     leases_clear(leases); /* another leader has not heard of it yet */
-    leases_grant(leases, "n1", session, 2000);
+    leases_configure(leases, state, 2000);
+    leases_assume(leases, "n1", session, 2000);
     ck_assert_uint_eq(judge(120000), 0);
-    ck_assert(leases_renew(leases, "n1", session, 3000));
     stall.stalled_ms = 0; /* a part of it waits still, but it can do other things */
-    leases_note_stall(leases, "n1", session, &stall);
+    renew_stalled(session, &stall, 3000);
     ck_assert_uint_eq(judge(120000), 1);
     ck_assert_ptr_null(state_node(state, "n1")->aside_reason);
     g_clear_pointer(&leases, leases_free);

@@ -19,24 +19,12 @@ static void watch(struct leases *leases, unsigned alive, uint64_t from, uint64_t
     }
 }
 
-static void set_lease(int64_t lease_ms)
-{
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
-    command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
-    command->put_cluster = g_new(Brood__PutCluster, 1);
-    brood__put_cluster__init(command->put_cluster);
-    command->put_cluster->has_lease_ms = true;
-    command->put_cluster->lease_ms = lease_ms;
-    apply_code(state, command);
-}
-
 /* `count` nodes, each with a child of its own: c1 on n1 … */
 static struct leases *add_nodes(unsigned count)
 {
     struct leases *leases = leases_new();
-    set_lease(3000);
-    leases_configure(leases, 3000, 500);
+    apply_code(state, put_settings("{'lease_ms':3000}"));
+    leases_configure(leases, state, 0);
     for (unsigned i = 1; i <= count; i++) {
         g_autofree char *node = g_strdup_printf("n%u", i);
         g_autofree char *child = g_strdup_printf("c%u", i);
@@ -112,7 +100,7 @@ START_TEST(those_that_went_just_before_count)
     struct leases *leases = add_nodes(6);
     const char *const late[] = {"n5", "n6"};
     for (size_t i = 0; i < 2; i++)
-        leases_grant(leases, late[i], state_node(state, late[i])->session, 2500);
+        leases_grant(leases, late[i], state_node(state, late[i])->session, 2800);
     watch(leases, 2, 1000, 4500); /* n3 is over at 4160, n4 at 4360; n5 and n6 are silent only since
                                      4300: two of six, three, then four */
     ck_assert_uint_ne(reconciler_held_until_ms(reconciler), 0);

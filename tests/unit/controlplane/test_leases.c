@@ -1,130 +1,430 @@
-/* Whether a lease runs, is silent or is over. Time is a number here. */
+/* Whether a lease runs, is silent or is over. Time is a number here. The node under test is "x". */
 #include "controlplane/decide/leases.h"
-#include <check.h>
+#include "controlplane/decide/witness_reports.h"
+#include "raft_fsm/era.h"
+#include "tests/lib/terms.h"
+#include "tests/unit/raft_fsm/build.h"
 #include <stdlib.h>
 
-struct seen {
-    enum lease_state state;
-    unsigned count;
-};
+#define SESSION 3
+#define TERM 7
+#define TICK_MS 100
+#define START_MS 100000
+#define OVER_MS 10700 /* T(1 + 2 %) + K, for a T of 10 s */
+#define NEVER 0
 
-static void note(const char *node, uint64_t session, enum lease_state lease, void *data)
+static struct state *state;
+static struct leases *leases;
+static uint64_t now_ms; /* also the time of day */
+
+static void change(Brood__Command *command)
 {
-    struct seen *seen = data;
-    (void)node, (void)session;
-    seen->state = lease;
-    seen->count++;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    leases_configure(leases, state, now_ms);
 }
 
-static enum lease_state look(struct leases *leases, uint64_t now_ms)
+static void store(Brood__LeaseTerms *terms)
 {
-    struct seen seen = {0};
-    leases_each(leases, now_ms, note, &seen);
-    ck_assert_uint_eq(seen.count, 1);
-    return seen.state;
+    change(put_terms(state, terms));
 }
+
+static void set_up(void)
+{
+    state = state_new();
+    leases = leases_new();
+    now_ms = START_MS;
+    for (const char *name = "abcdex"; *name != '\0'; name++)
+        change(register_node((char[]){*name, '\0'}, "id", "boot"));
+    store(terms_new(10000, NULL, NULL));
+}
+
+static void tear_down(void)
+{
+    leases_free(leases);
+    state_free(state);
+}
+
+/* Of an agent that has applied the current terms, and last vouched at `vouched_ms`. */
+static struct lease_renewal renewal_of(char node, uint64_t vouched_ms)
+{
+    return (struct lease_renewal){
+        .node = {node},
+        .session = SESSION,
+        .terms_version = state_lease_terms(state)->version,
+        .terms_applied = true,
+        .witness = {.term = TERM, .stamp_ms = now_ms, .since_vouch_ms = now_ms - vouched_ms}};
+}
+
+/* Returns the duration of the grant; 0 if it is refused. */
+static int64_t renew(struct lease_renewal renewal)
+{
+    message_autofree Brood__LeaseGrant *grant =
+        leases_renew(leases, &renewal, TERM, now_ms, now_ms);
+    return grant != NULL ? grant->duration_ms : 0;
+}
+
+static void tick(const char *reporters, uint64_t vouched_ms)
+{
+    now_ms += TICK_MS;
+    for (; *reporters != '\0'; reporters++)
+        renew(renewal_of(*reporters, vouched_ms));
+    leases_tick(leases, now_ms);
+}
+
+static void note_x(const char *node, uint64_t session, enum lease_state lease, void *data)
+{
+    (void)session;
+    if (node[0] == 'x') *(int *)data = (int)lease;
+}
+
+static int look(void)
+{
+    int seen = -1;
+    leases_each(leases, now_ms, note_x, &seen);
+    return seen;
+}
+
+/* Lets time pass while `reporters` renew. Returns how long after START_MS the lease is over. */
+static uint64_t over_after_ms(const char *reporters, uint64_t vouched_ms)
+{
+    for (uint64_t limit_ms = now_ms + 100000; now_ms < limit_ms; tick(reporters, vouched_ms))
+        if (look() == LEASE_OVER) return now_ms - START_MS;
+    ck_assert_int_eq(look(), LEASE_UNCONFIRMED);
+    return NEVER;
+}
+
+static struct lease_status status_of_x(void)
+{
+    struct lease_status status;
+    ck_assert(leases_status(leases, "x", SESSION, now_ms, &status));
+    return status;
+}
+
+/* ---------------------------------------------------------------- without witnesses */
 
 START_TEST(a_lease_is_over_only_after_the_agents_own_end)
 {
-    struct leases *leases = leases_new();
-    leases_configure(leases, 10000, 500);
-    leases_grant(leases, "n1", 3, 100000);
-    for (uint64_t now = 100000; now < 110700; now += 100)
-        ck_assert_int_eq(look(leases, now), now < 106000 ? LEASE_RUNS : LEASE_SILENT);
-    ck_assert_int_eq(look(leases, 110700), LEASE_OVER); /* T(1 + 2 %) + K */
-    ck_assert_uint_eq(leases_end_ms(leases, "n1", 3), 110700);
-    ck_assert_uint_eq(leases_end_ms(leases, "n1", 2), 0);
-    leases_free(leases);
+    leases_grant(leases, "x", SESSION, now_ms);
+    for (; now_ms < START_MS + OVER_MS; tick("", 0))
+        ck_assert_int_eq(look(), now_ms < START_MS + 5000 ? LEASE_RUNS : LEASE_SILENT);
+    ck_assert_int_eq(look(), LEASE_OVER);
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), START_MS + OVER_MS);
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION - 1), 0);
 }
 END_TEST
 
 START_TEST(after_an_election_an_agent_may_have_been_heard_until_its_lease_is_silent)
 {
-    struct leases *leases = leases_new();
-    leases_configure(leases, 10000, 500);
-    leases_grant(leases, "n1", 3, 100000);
-    ck_assert(leases_may_have_heard(leases, "n1", 3, 50, 105900));
-    ck_assert(!leases_may_have_heard(leases, "n1", 3, 50, 106000));
-    ck_assert(!leases_may_have_heard(leases, "n1", 2, 50, 100000)); /* of another start */
-    ck_assert(leases_renew(leases, "n1", 3, 107000));
-    ck_assert(leases_may_have_heard(leases, "n1", 3, 1001, 108000));
-    ck_assert(!leases_may_have_heard(leases, "n1", 3, 1000, 108000)); /* started after that */
-    leases_free(leases);
+    leases_assume(leases, "x", SESSION, 100000);
+    ck_assert(leases_may_have_heard(leases, "x", SESSION, 50, 104900));
+    ck_assert(!leases_may_have_heard(leases, "x", SESSION, 50, 105000));
+    ck_assert(!leases_may_have_heard(leases, "x", SESSION - 1, 50, 100000));
+    now_ms = 107000;
+    renew(renewal_of('x', 0));
+    ck_assert(leases_may_have_heard(leases, "x", SESSION, 1001, 108000));
+    ck_assert(!leases_may_have_heard(leases, "x", SESSION, 1000, 108000)); /* started after that */
 }
 END_TEST
 
 START_TEST(a_lease_that_was_called_over_does_not_come_back_to_life)
 {
-    struct leases *leases = leases_new();
-    leases_configure(leases, 3000, 500);
-    leases_grant(leases, "n1", 3, 1000);
-    for (uint64_t now = 1100; now < 4560; now += 100)
-        look(leases, now);
-    ck_assert_int_eq(look(leases, 4600), LEASE_OVER);
-    /* The proposal that the node is lost is on its way: a renewal that comes now must not give the
-     * agent a lease again. */
-    ck_assert(!leases_renew(leases, "n1", 3, 4610));
-    ck_assert_int_eq(look(leases, 4700), LEASE_OVER);
-    leases_grant(leases, "n1", 9, 4800); /* it has registered again */
-    ck_assert(leases_renew(leases, "n1", 9, 4900));
-    ck_assert_int_eq(look(leases, 5000), LEASE_RUNS);
-    leases_free(leases);
+    leases_grant(leases, "x", SESSION, now_ms);
+    ck_assert_uint_eq(over_after_ms("", 0), OVER_MS);
+    /* The proposal that the node is lost is on its way. */
+    struct lease_renewal renewal = renewal_of('x', 0);
+    ck_assert_int_eq(renew(renewal), 0);
+    ck_assert_int_eq(look(), LEASE_OVER);
+    leases_grant(leases, "x", ++renewal.session, now_ms); /* it has registered again */
+    ck_assert_int_eq(renew(renewal), 10000);
+    ck_assert_int_eq(look(), LEASE_RUNS);
 }
 END_TEST
 
 START_TEST(a_clock_that_jumped_takes_nobodys_lease)
 {
-    struct leases *leases = leases_new();
-    leases_configure(leases, 3000, 500);
-    leases_grant(leases, "n1", 3, 1000);
-    ck_assert_int_eq(look(leases, 1100), LEASE_RUNS);
-    ck_assert_int_eq(look(leases, 60000),
-                     LEASE_RUNS); /* this process was stopped: renewals wait to be read */
-    uint64_t now = 60000;
-    while (look(leases, now) != LEASE_OVER)
-        now += 100;
-    ck_assert_uint_ge(now, 63560);
-    leases_free(leases);
+    leases_grant(leases, "x", SESSION, now_ms);
+    ck_assert_int_eq(look(), LEASE_RUNS);
+    now_ms += 60000; /* this process was stopped: renewals wait to be read */
+    ck_assert_uint_eq(over_after_ms("", 0), 60000 + OVER_MS);
 }
 END_TEST
 
 START_TEST(a_loop_that_waits_for_a_commit_lengthens_nobodys_lease)
 {
-    struct leases *leases = leases_new();
-    leases_configure(leases, 3000, 500);
-    leases_grant(leases, "n1", 3, 1000);
-    ck_assert_int_eq(look(leases, 1100), LEASE_RUNS);
-    for (uint64_t now = 1200; now < 4560; now += 100)
-        leases_tick(leases, now); /* what the last look led to is not committed yet */
-    ck_assert_int_eq(look(leases, 4600), LEASE_OVER);
-    leases_free(leases);
-}
-END_TEST
-
-START_TEST(a_shorter_setting_does_not_shorten_what_was_granted)
-{
-    struct leases *leases = leases_new();
-    leases_configure(leases, 10000, 500);
-    leases_grant(leases, "n1", 3, 1000);
-    leases_configure(leases, 2000, 500);
-    leases_grant(leases, "n1", 3, 1100);
-    ck_assert_uint_ge(leases_end_ms(leases, "n1", 3), 11000);
-    leases_free(leases);
+    leases_grant(leases, "x", SESSION, now_ms);
+    ck_assert_int_eq(look(), LEASE_RUNS);
+    while (now_ms < START_MS + OVER_MS)
+        tick("", 0); /* what the last look led to is not committed yet */
+    ck_assert_int_eq(look(), LEASE_OVER);
 }
 END_TEST
 
 START_TEST(no_look_is_needed_before_the_first_lease_can_be_silent)
 {
-    struct leases *leases = leases_new();
-    leases_configure(leases, 10000, 500);
-    leases_grant(leases, "n1", 1, 1000);
-    ck_assert(!leases_all_run(leases, 1000));
-    look(leases, 1000);
-    ck_assert(leases_all_run(leases, 6999) && !leases_all_run(leases, 7000));
-    leases_configure(leases, 2000, 500);
-    leases_grant(leases, "n2", 2, 2000);
-    ck_assert(leases_all_run(leases, 3199) && !leases_all_run(leases, 3200));
-    leases_free(leases);
+    leases_grant(leases, "x", SESSION, now_ms);
+    ck_assert(!leases_all_run(leases, now_ms));
+    look();
+    ck_assert(leases_all_run(leases, now_ms + 4999) && !leases_all_run(leases, now_ms + 5000));
+    store(terms_new(2000, NULL, NULL));
+    leases_grant(leases, "a", SESSION, now_ms);
+    ck_assert(leases_all_run(leases, now_ms + 999) && !leases_all_run(leases, now_ms + 1000));
+}
+END_TEST
+
+/* ---------------------------------------------------------------- terms that change */
+
+START_TEST(a_grant_carries_the_terms_unless_the_node_has_them)
+{
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renewal.terms_version -= (unsigned)_i;
+    renewal.unreachable = 5;
+    message_autofree Brood__LeaseGrant *grant = leases_renew(leases, &renewal, TERM, now_ms, 0);
+    ck_assert_int_eq(grant->terms != NULL, _i);
+    ck_assert_uint_eq(grant->term, TERM);
+    ck_assert_uint_eq(grant->stamp_ms, now_ms);
+    ck_assert_int_eq(leases_all_acknowledged(leases), !_i);
+    ck_assert_uint_eq(status_of_x().unreachable, _i ? 0 : 5);
+}
+END_TEST
+
+/* The first leader names the cluster, which changes the terms but not yet their version. */
+START_TEST(the_first_grants_of_a_cluster_follow_its_settings)
+{
+    state_free(state);
+    state = state_new();
+    leases_configure(leases, state, now_ms);
+    change(put_settings("{'cluster_id':'c','lease_ms':2000}"));
+    ck_assert_int_eq(renew(renewal_of('x', 0)), 2000);
+    ck_assert(!leases_all_acknowledged(leases));
+}
+END_TEST
+
+START_TEST(a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms)
+{
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renew(renewal);
+    store(terms_new(2000, NULL, NULL));
+    ck_assert_int_eq(renew(renewal), 2000);
+    renewal = renewal_of('x', 0);
+    renewal.terms_applied = false;
+    renew(renewal);
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + OVER_MS);
+    ck_assert(!leases_all_acknowledged(leases));
+    renew(renewal_of('x', 0));
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + 2540);
+    ck_assert(leases_all_acknowledged(leases));
+    leases_grant(leases, "x", SESSION + 1, now_ms); /* another agent must say so itself */
+    ck_assert(!leases_all_acknowledged(leases));
+}
+END_TEST
+
+START_TEST(a_new_leader_assumes_the_longest_lease_that_a_node_may_hold)
+{
+    Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
+    terms->longest->lease_ms = 10000;
+    terms->longest->maintenance_ms = 50000;
+    store(terms);
+    leases_assume(leases, "x", SESSION, now_ms);
+    ck_assert_uint_eq(over_after_ms("", 0), 51000 + OVER_MS);
+    ck_assert(leases_all_acknowledged(leases)); /* it holds no lease any more */
+}
+END_TEST
+
+START_TEST(a_grant_covers_the_rest_of_the_maintenance_window)
+{
+    Brood__LeaseTerms *terms = terms_new(10000, NULL, NULL);
+    MESSAGE_SET(terms, maintenance_ms, 50000);
+    MESSAGE_SET(terms, maintenance_until, now_ms + 60000); /* by a clock that is ahead */
+    lease_terms_raise_longest(terms);
+    store(terms);
+    ck_assert_int_eq(renew(renewal_of('x', 0)), 10000 + 50000);
+    now_ms += 40000;
+    ck_assert_int_eq(renew(renewal_of('x', 0)), 10000 + 20000);
+
+    /* The time of day jumps past the window. The node still holds the longer lease. */
+    struct lease_renewal renewal = renewal_of('x', 0);
+    message_autofree Brood__LeaseGrant *grant =
+        leases_renew(leases, &renewal, TERM, now_ms, now_ms * 2);
+    ck_assert_int_eq(grant->duration_ms, 10000);
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + 20400 + OVER_MS);
+
+    store(terms_new(10000, NULL, NULL));
+    renew(renewal_of('x', 0));
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + OVER_MS);
+}
+END_TEST
+
+/* ---------------------------------------------------------------- witnesses */
+
+static const struct {
+    const char *witnesses, *next, *reporters;
+    bool acknowledged, over;
+} quorums[] = {
+    {"x", NULL, "abc", true, false}, /* its own report is from before its lease */
+    {"ax", NULL, "a", true, true},     {"abc", NULL, "de", true, false},
+    {"abc", NULL, "c", true, true},    {"abcd", NULL, "a", true, false},
+    {"abcde", NULL, "a", true, false}, {"abcde", NULL, "be", true, true},
+    {NULL, "abc", "", true, true},     {"abc", "cde", "", true, false},
+    {"abc", "cde", "a", false, true},  {"abc", "cde", "d", true, true},
+    {"abc", "cde", "d", false, false}, /* it may not know that it needs the next set */
+};
+
+START_TEST(a_lease_is_over_only_when_enough_witnesses_have_not_vouched)
+{
+    store(terms_new(10000, quorums[_i].witnesses, quorums[_i].next));
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renewal.terms_applied = quorums[_i].acknowledged;
+    renew(renewal);
+    ck_assert_uint_eq(over_after_ms(quorums[_i].reporters, 0), quorums[_i].over ? OVER_MS : NEVER);
+    ck_assert_int_eq(renew(renewal), quorums[_i].over ? 0 : 10000);
+}
+END_TEST
+
+START_TEST(a_witness_that_has_vouched_counts_a_whole_lease_later)
+{
+    Brood__LeaseTerms *terms = terms_new(10000, "abc", NULL);
+    terms->longest->lease_ms = 20000; /* of the former terms, which the node may still hold */
+    store(terms);
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renewal.terms_applied = _i == 0;
+    renew(renewal);
+    while (now_ms < START_MS + 5000)
+        tick("", 0);
+    /* 2 % more than T(1 + 2 %) + K, since the witness measures it. */
+    ck_assert_uint_eq(over_after_ms("a", now_ms), 5000 + (_i == 0 ? 11000 : 21400));
+}
+END_TEST
+
+START_TEST(a_delayed_report_or_one_for_another_leader_proves_nothing)
+{
+    store(terms_new(10000, "abc", NULL));
+    renew(renewal_of('x', 0));
+    struct lease_renewal delayed = renewal_of('a', 0);
+    now_ms += 30000;
+    renew(delayed);
+    struct lease_renewal foreign = renewal_of('b', 0);
+    foreign.witness.term = TERM - 1;
+    renew(foreign);
+    ck_assert_int_eq(status_of_x().state, LEASE_UNCONFIRMED);
+    renew(renewal_of('a', 0));
+    renew(delayed); /* nor does it replace a newer one */
+    ck_assert_int_eq(status_of_x().state, LEASE_OVER);
+}
+END_TEST
+
+START_TEST(a_lost_witness_counts_from_when_the_leader_knows_of_it)
+{
+    bool returns = _i == 1;
+    store(terms_new(10000, "bcdx", NULL));
+    renew(renewal_of('x', 0));
+    while (now_ms < START_MS + 5000)
+        tick("c", 0);
+    change(node_change("b", BROOD__NODE_CHANGE__KIND__LOST));
+    tick("c", 0);
+    store(terms_new(10000, "abcdx", NULL)); /* which moves it to another slot */
+    if (returns) change(register_node("b", "id", "boot"));
+    ck_assert_uint_eq(over_after_ms("c", 0), returns ? NEVER : 5000 + OVER_MS);
+}
+END_TEST
+
+START_TEST(without_reports_a_lease_is_over_after_the_longest_outage)
+{
+    Brood__LeaseTerms *terms = terms_new(10000, "abc", NULL);
+    terms->max_outage_ms = 0;
+    terms->longest->max_outage_ms = 50000;
+    store(terms);
+    renew(renewal_of('x', 0));
+    ck_assert_uint_eq(over_after_ms("", 0), 51000 + TERMS_KILL_BUDGET_MS);
+}
+END_TEST
+
+START_TEST(a_report_proves_no_more_than_the_witness_has_seen)
+{
+    Brood__WitnessReport report = {
+        .stamp_ms = 50000, .since_stamp_ms = 1000, .since_vouch_ms = 20000};
+    struct quiet_period period = quiet_period_of(&report, 60000);
+    ck_assert_uint_eq(period.from_ms, 60000 - 19600);
+    ck_assert_uint_eq(period.to_ms, 50000 + 980);
+    for (int i = 0; i < 2; i++, report.stamp_ms = UINT64_MAX) {
+        report.since_stamp_ms = report.since_vouch_ms = UINT64_MAX;
+        period = quiet_period_of(&report, 60000);
+        ck_assert_uint_eq(period.from_ms, 0);
+        ck_assert_uint_eq(period.to_ms, 60000);
+    }
+}
+END_TEST
+
+START_TEST(witnesses_must_have_been_quiet_at_the_same_time)
+{
+    struct quiet_period periods[5] = {{1000, 5000}, {4000, 9000}};
+    ck_assert(quiet_periods_prove_gap(periods, 5, 5000, 1000));
+    ck_assert(!quiet_periods_prove_gap(periods, 5, 5000, 1001));
+    ck_assert(!quiet_periods_prove_gap(periods, 5, 5001, 1000));
+    ck_assert(quiet_periods_prove_gap(periods, 3, 9000, 5000)); /* one is enough */
+    ck_assert(!quiet_periods_prove_gap(periods + 2, 3, 0, 1000));
+    ck_assert(quiet_periods_prove_gap(periods, 0, 5000, 1000));
+}
+END_TEST
+
+/* ---------------------------------------------------------------- the era watch */
+
+static struct era_watch watch;
+
+static void begin_era(const char *witnesses, const char *next)
+{
+    store(terms_new(10000, witnesses, next));
+    change(era_command_new(state, 5000, NULL));
+    watch = (struct era_watch){.number = 0};
+}
+
+static uint64_t settled_after_ms(const char *reporters)
+{
+    for (uint64_t limit_ms = now_ms + 100000; now_ms < limit_ms; tick(reporters, 0))
+        if (era_watch_tick(&watch, state, leases, now_ms)) return now_ms - START_MS;
+    return NEVER;
+}
+
+static const struct {
+    const char *witnesses, *next, *reporters;
+    uint64_t settled_ms;
+} eras[] = {
+    {NULL, NULL, "", OVER_MS},  {"abc", NULL, "d", NEVER},  {"abc", NULL, "a", OVER_MS},
+    {"abc", "cde", "a", NEVER}, {"abc", "cde", "d", NEVER}, {"abc", "cde", "ad", OVER_MS},
+    {"yz", NULL, "abc", NEVER}, /* they have joined after the copy was made */
+};
+
+START_TEST(an_era_settles_when_each_set_of_witnesses_has_reported)
+{
+    begin_era(eras[_i].witnesses, eras[_i].next);
+    ck_assert_uint_eq(settled_after_ms(eras[_i].reporters), eras[_i].settled_ms);
+    change(settle_era_command(state));
+    ck_assert_uint_eq(settled_after_ms("abcde"), NEVER);
+}
+END_TEST
+
+START_TEST(an_era_settles_a_lease_after_a_witness_is_confirmed_dead)
+{
+    change(node_change("a", BROOD__NODE_CHANGE__KIND__LOST)); /* it may have returned since */
+    begin_era("az", NULL);
+    ck_assert_uint_eq(settled_after_ms(""), NEVER);
+    uint64_t confirmed_ms = now_ms - START_MS;
+    change(node_change("z", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
+    ck_assert_uint_eq(settled_after_ms(""), confirmed_ms + OVER_MS);
+}
+END_TEST
+
+START_TEST(terms_of_the_lost_history_lengthen_what_the_leader_assumes)
+{
+    begin_era(NULL, NULL);
+    leases_assume(leases, "x", SESSION, now_ms);
+    Brood__Command *command = register_node("a", "id", "boot");
+    Brood__AgentPast *past = message_new(&brood__agent_past__descriptor);
+    past->terms = terms_new(20000, NULL, NULL);
+    past->terms->version = state_lease_terms(state)->version + 1;
+    command->register_node->registration->past = past;
+    change(command);
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), START_MS + 10200 + OVER_MS);
+    ck_assert_uint_eq(settled_after_ms(""), 10200 + OVER_MS);
 }
 END_TEST
 
@@ -132,13 +432,30 @@ int main(void)
 {
     Suite *suite = suite_create("leases");
     TCase *tests = tcase_create("leases");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_lease_is_over_only_after_the_agents_own_end);
     tcase_add_test(tests, after_an_election_an_agent_may_have_been_heard_until_its_lease_is_silent);
     tcase_add_test(tests, a_lease_that_was_called_over_does_not_come_back_to_life);
     tcase_add_test(tests, a_clock_that_jumped_takes_nobodys_lease);
     tcase_add_test(tests, a_loop_that_waits_for_a_commit_lengthens_nobodys_lease);
-    tcase_add_test(tests, a_shorter_setting_does_not_shorten_what_was_granted);
     tcase_add_test(tests, no_look_is_needed_before_the_first_lease_can_be_silent);
+    tcase_add_loop_test(tests, a_grant_carries_the_terms_unless_the_node_has_them, 0, 2);
+    tcase_add_test(tests, the_first_grants_of_a_cluster_follow_its_settings);
+    tcase_add_test(tests, a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms);
+    tcase_add_test(tests, a_new_leader_assumes_the_longest_lease_that_a_node_may_hold);
+    tcase_add_test(tests, a_grant_covers_the_rest_of_the_maintenance_window);
+    tcase_add_loop_test(tests, a_lease_is_over_only_when_enough_witnesses_have_not_vouched, 0,
+                        G_N_ELEMENTS(quorums));
+    tcase_add_loop_test(tests, a_witness_that_has_vouched_counts_a_whole_lease_later, 0, 2);
+    tcase_add_test(tests, a_delayed_report_or_one_for_another_leader_proves_nothing);
+    tcase_add_loop_test(tests, a_lost_witness_counts_from_when_the_leader_knows_of_it, 0, 2);
+    tcase_add_test(tests, without_reports_a_lease_is_over_after_the_longest_outage);
+    tcase_add_test(tests, a_report_proves_no_more_than_the_witness_has_seen);
+    tcase_add_test(tests, witnesses_must_have_been_quiet_at_the_same_time);
+    tcase_add_loop_test(tests, an_era_settles_when_each_set_of_witnesses_has_reported, 0,
+                        G_N_ELEMENTS(eras));
+    tcase_add_test(tests, an_era_settles_a_lease_after_a_witness_is_confirmed_dead);
+    tcase_add_test(tests, terms_of_the_lost_history_lengthen_what_the_leader_assumes);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -112,9 +112,10 @@ END_TEST
 START_TEST(a_node_without_renewals_is_silent_then_lost_then_its_children_move)
 {
     struct leases *leases = leases_new();
+    apply_code(state, put_settings("{'lease_ms':3000}"));
     add_node("n1", "a"), add_node("n2", "a");
     run_child(state, "web", "n1");
-    leases_configure(leases, 3000, 500);
+    leases_configure(leases, state, 0);
     uint64_t silent = 0, lost = 0;
     leases_grant(leases, "n1", state_node(state, "n1")->session, 0);
     for (uint64_t now = 100; now < 6000 && lost == 0; now += 100) {
@@ -127,7 +128,7 @@ START_TEST(a_node_without_renewals_is_silent_then_lost_then_its_children_move)
             silent = now;
         if (lost == 0 && state_node(state, "n1")->state == BROOD__NODE_STATE__NODE_LOST) lost = now;
     }
-    ck_assert_uint_eq(silent, 1800);
+    ck_assert_uint_eq(silent, 1500);
     ck_assert_uint_eq(lost, 3600); /* 3060 + 500, at the next look */
     ck_assert_uint_eq(round_at(5000), 1);
     ck_assert_str_eq(state_child(state, "web")->node, "n2");

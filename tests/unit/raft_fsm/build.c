@@ -3,6 +3,7 @@
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/era.h"
 #include <string.h>
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
@@ -49,6 +50,29 @@ void *message_of(const ProtobufCMessageDescriptor *type, const char *text)
     void *message = json_decode_text(type, json, strlen(json), &fault);
     if (message == NULL) g_error("%s: %s", text, fault.detail);
     return message;
+}
+
+Brood__Command *put_settings(const char *text)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_CLUSTER);
+    command->put_cluster = message_of(&brood__put_cluster__descriptor, text);
+    return command;
+}
+
+Brood__Command *put_terms(const struct state *state, Brood__LeaseTerms *terms)
+{
+    Brood__Command *command = put_settings("{}");
+    MESSAGE_SET(terms, version, state_lease_terms(state)->version);
+    command->put_cluster->terms = terms;
+    return command;
+}
+
+Brood__Command *settle_era_command(const struct state *state)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_SETTLE_ERA);
+    command->settle_era = message_new(&brood__settle_era__descriptor);
+    command->settle_era->number = state_era(state).number;
+    return command;
 }
 
 Brood__Command *create_token(const char *text)

@@ -47,6 +47,12 @@ Brood__Command *assign(const struct state *state, const char *name, const char *
 Brood__Command *report(const struct state *state, const char *name, Brood__ChildState reported,
                        bool ended);
 
+/* From a PutCluster in JSON with ' for ". */
+Brood__Command *put_settings(const char *text);
+/* Takes `terms` over; they replace those that the state has now. */
+Brood__Command *put_terms(const struct state *state, Brood__LeaseTerms *terms);
+Brood__Command *settle_era_command(const struct state *state);
+
 /* From JSON with ' for ". */
 void *message_of(const ProtobufCMessageDescriptor *type, const char *text);
 /* From such a TokenRequest, whose text is also its secret. */

@@ -30,13 +30,7 @@ static void begin(void)
 
 static void settle(void)
 {
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
-    command->kind_case = BROOD__COMMAND__KIND_SETTLE_ERA;
-    command->settle_era = g_new(Brood__SettleEra, 1);
-    brood__settle_era__init(command->settle_era);
-    command->settle_era->number = state_era(state).number;
-    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, settle_era_command(state)), FAULT_NONE);
 }
 
 static Brood__LiveChild **one_child(const char *name, uint64_t epoch)

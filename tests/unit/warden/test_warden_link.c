@@ -21,6 +21,9 @@ static struct {
     bool close_on_ready;
 } test;
 
+static const struct warden_lease lease = {
+    .header = {WARDEN_LEASE, sizeof lease}, .end_ms = 1, .lease_ms = 2};
+
 static void on_hello(const struct warden_hello *message, void *data)
 {
     g_string_append_printf(data, "hello %u;", message->child_count);
@@ -226,7 +229,7 @@ START_TEST(each_message_reaches_its_hook)
         close(second[i]);
     }
     GError *error = NULL;
-    ck_assert(!warden_link_lease(test.link, 1, 2, &error));
+    ck_assert(!warden_link_lease(test.link, &lease, &error));
     ck_assert(error_is(error, ERROR_DISCONNECTED));
     g_error_free(error);
 }
@@ -345,7 +348,7 @@ START_TEST(a_start_is_what_the_warden_understands)
     ck_assert(warden_link_forget(test.link, &example.message.identity, NULL));
     ck_assert(warden_link_stop(test.link, &example.message.identity, 15, -1, NULL));
     ck_assert(warden_link_signal(test.link, &example.message.identity, 1, NULL));
-    ck_assert(warden_link_lease(test.link, 1, 2, NULL));
+    ck_assert(warden_link_lease(test.link, &lease, NULL));
     ck_assert(warden_link_shutdown(test.link, NULL));
     for (int i = 0; i < 5; i++) {
         size = recv(test.warden, bytes, sizeof bytes, 0);
@@ -410,7 +413,7 @@ START_TEST(a_lease_does_not_wait_for_a_thousand_starts)
     unsigned before = 0, after = 0;
     for (int i = 0; i < 1000; i++)
         ck_assert(warden_link_start(test.link, &example, NULL));
-    ck_assert(warden_link_lease(test.link, 1, 2, NULL));
+    ck_assert(warden_link_lease(test.link, &lease, NULL));
     while (hear(bytes, sizeof bytes) > 0 && ((struct warden_header *)bytes)->kind != WARDEN_LEASE)
         before += 1;
     while (hear(bytes, sizeof bytes) > 0)

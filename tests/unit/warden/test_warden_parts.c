@@ -1,4 +1,5 @@
 /* The warden's arithmetic, its table, and its checks of what an agent sends. */
+#include "model/limits.h"
 #include "warden/kernel/kernel_files.h"
 #include "warden/kernel/limits.h"
 #include "warden/kernel/spawn.h"
@@ -18,15 +19,15 @@
 START_TEST(the_margins_are_those_of_the_design)
 {
     struct lease_clock fence = {0};
-    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 11000, 10000), LEASE_CLOCK_EXTENDED);
+    ck_assert(lease_clock_set(&fence, 1000, 11000, 10000));
     ck_assert_uint_eq(lease_clock_kill_ms(&fence), 10000);
     ck_assert_uint_eq(lease_clock_guard_ms(&fence), 10500);
     ck_assert_uint_eq(lease_clock_stop_ms(&fence, 0), 10000);
     ck_assert_uint_eq(lease_clock_stop_ms(&fence, 1000), 9000);
-    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 5000), 7500); /* a quarter of the lease at most */
-    ck_assert_uint_eq(lease_clock_stop_ms(&fence, -1), 7500);
-    ck_assert(lease_clock_allows(&fence, 7499, -1));
-    ck_assert(!lease_clock_allows(&fence, 7500, -1));
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 5000), 6667); /* a third of the lease at most */
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, -1), 6667);
+    ck_assert(lease_clock_allows(&fence, 6666, -1));
+    ck_assert(!lease_clock_allows(&fence, 6667, -1));
     ck_assert(lease_clock_allows(&fence, 9999, 0));
     ck_assert(!lease_clock_allows(&fence, 10000, 0));
 }
@@ -41,29 +42,26 @@ START_TEST(without_a_lease_nothing_is_allowed)
 }
 END_TEST
 
-START_TEST(a_lease_moves_forwards_only)
+START_TEST(a_lease_is_replaced_even_by_a_shorter_one)
 {
     struct lease_clock fence = {0};
-    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 9000, 10000), LEASE_CLOCK_EXTENDED);
-    ck_assert_int_eq(lease_clock_extend(&fence, 1001, 8999, 10000), LEASE_CLOCK_SAME);
-    ck_assert_int_eq(lease_clock_extend(&fence, 1001, 9000, 5000), LEASE_CLOCK_SAME);
-    ck_assert_uint_eq(fence.end_ms, 9000);
-    ck_assert_uint_eq(fence.lease_ms, 10000);
-    ck_assert_int_eq(lease_clock_extend(&fence, 1002, 9001, 10000), LEASE_CLOCK_EXTENDED);
-    ck_assert_int_eq(lease_clock_extend(&fence, 1003, 0, 10000), LEASE_CLOCK_SAME);
-    ck_assert_uint_eq(fence.end_ms, 9001);
+    ck_assert(lease_clock_set(&fence, 1000, 9000, 10000));
+    ck_assert(lease_clock_set(&fence, 1001, 6000, 5000));
+    ck_assert_uint_eq(lease_clock_kill_ms(&fence), 5500);
+    ck_assert(lease_clock_set(&fence, 1002, LIMIT_MAINTENANCE_MS + 6000, 5000));
+    ck_assert_uint_eq(lease_clock_kill_ms(&fence), LIMIT_MAINTENANCE_MS + 5500);
 }
 END_TEST
 
-START_TEST(a_lease_cannot_end_later_than_its_length_from_now)
+START_TEST(a_lease_that_no_cluster_can_grant_is_refused)
 {
-    struct lease_clock fence = {0};
-    ck_assert_int_eq(lease_clock_extend(&fence, 1000, UINT64_MAX, 10000), LEASE_CLOCK_SHORTENED);
+    struct lease_clock fence = {.end_ms = 11000, .lease_ms = 10000};
+    ck_assert(!lease_clock_set(&fence, 1000, UINT64_MAX, 10000));
+    ck_assert(!lease_clock_set(&fence, 1000, 0, 10000));
+    ck_assert(!lease_clock_set(&fence, 1000, 12000, 0));
+    ck_assert(!lease_clock_set(&fence, 1000, 12000, LEASE_CLOCK_MAX_MS + 1));
     ck_assert_uint_eq(fence.end_ms, 11000);
-    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 12000, 0), LEASE_CLOCK_REFUSED);
-    ck_assert_int_eq(lease_clock_extend(&fence, 1000, 12000, LEASE_CLOCK_MAX_MS + 1),
-                     LEASE_CLOCK_REFUSED);
-    ck_assert_uint_eq(fence.end_ms, 11000);
+    ck_assert_uint_eq(fence.lease_ms, 10000);
 }
 END_TEST
 
@@ -285,8 +283,8 @@ int main(void)
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, the_margins_are_those_of_the_design);
     tcase_add_test(tests, without_a_lease_nothing_is_allowed);
-    tcase_add_test(tests, a_lease_moves_forwards_only);
-    tcase_add_test(tests, a_lease_cannot_end_later_than_its_length_from_now);
+    tcase_add_test(tests, a_lease_is_replaced_even_by_a_shorter_one);
+    tcase_add_test(tests, a_lease_that_no_cluster_can_grant_is_refused);
     tcase_add_test(tests, names_are_safe_as_directories);
     tcase_add_test(tests, no_bytes_make_the_check_read_beyond_them);
     tcase_add_test(tests, a_child_is_found_by_name_identity_pid_and_slot);

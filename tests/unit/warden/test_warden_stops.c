@@ -96,7 +96,7 @@ static pid_t start_sleeper(void)
 
 static void lease_until(uint64_t end_ms)
 {
-    fence_extend(&(struct warden_lease){.end_ms = end_ms, .lease_ms = LEASE_MS});
+    fence_set_lease(&(struct warden_lease){.end_ms = end_ms, .lease_ms = LEASE_MS});
 }
 
 START_TEST(a_child_that_is_fenced_is_asked_without_a_look_at_all_processes)

@@ -1,85 +1,119 @@
 #include "agent/decide/lease.h"
+#include "tests/lib/terms.h"
 #include "tests/unit/agent/suites.h"
 
-static struct lease configured(void)
+/* T is 12 s: renewals are 600 ms apart, and overdue after 2600 ms. */
+static struct lease granted_at(uint64_t sent_ms)
 {
-    struct lease lease = {.end_ms = 0};
-    lease_configure(&lease, 1000, 10000, 500);
+    message_autofree Brood__LeaseTerms *terms = terms_new(12000, "abc", NULL);
+    struct lease lease;
+    lease_set_terms(&lease, terms);
+    lease_granted(&lease, sent_ms, 12000);
     return lease;
 }
 
-START_TEST(it_counts_from_when_the_request_was_sent)
+START_TEST(it_counts_from_when_the_request_was_sent_and_never_moves_back)
 {
-    struct lease lease = configured();
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), 1000);
-    lease_sent(&lease, 1000);
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), UINT64_MAX);
-    lease_granted(&lease, 1900, 10000, 500);
-    ck_assert_uint_eq(lease.end_ms, 11000);
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), 3000); /* a fifth after it was sent */
-}
-END_TEST
-
-START_TEST(a_second_server_is_asked_before_the_first_has_failed)
-{
-    struct lease lease = configured();
-    lease_sent(&lease, 1000);
-    ck_assert_uint_eq(lease_second_at_ms(&lease), 1500); /* a try may take a second */
-    lease_second_sent(&lease, 1500);
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), UINT64_MAX);
-    lease_second_granted(&lease, 1600, 10000, 500);
-    ck_assert_uint_eq(lease.end_ms, 11500);
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), 3500);
-    lease_sent(&lease, 3500);
-    lease_second_sent(&lease, 4000);
-    lease_granted(&lease, 4100, 10000, 500); /* the first was the quicker one after all */
+    struct lease lease = granted_at(1500);
     ck_assert_uint_eq(lease.end_ms, 13500);
+    lease_granted(&lease, 1000, 12000);
+    lease_granted(&lease, 1400, 2000);
+    ck_assert_uint_eq(lease.end_ms, 13500);
+    ck_assert_uint_eq(lease.granted_ms, 1500);
 }
 END_TEST
 
-START_TEST(a_late_grant_is_renewed_at_once)
+START_TEST(new_terms_replace_it)
 {
-    struct lease lease = configured();
-    lease_sent(&lease, 1000);
-    lease_granted(&lease, 9000, 10000, 500);
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), 9000);
+    message_autofree Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
+    struct lease lease = granted_at(1000);
+    lease_set_terms(&lease, terms);
+    lease_granted(&lease, 1600, 2000);
+    ck_assert_uint_eq(lease.end_ms, 3600);
+    ck_assert_uint_eq(lease.lease_ms, 2000);
 }
 END_TEST
 
-START_TEST(it_never_moves_back)
+START_TEST(renewals_return_to_their_phase_and_are_never_put_off_for_it)
 {
-    struct lease lease = configured();
-    lease_recall(&lease, 50000, 10000);
-    lease_sent(&lease, 2000);
-    lease_granted(&lease, 2001, 10000, 500);
-    ck_assert_uint_eq(lease.end_ms, 50000);
-    lease_recall(&lease, 40000, 10000);
-    ck_assert_uint_eq(lease.end_ms, 50000);
+    static const uint64_t sent_ms[] = {1000, 1300, 1907, 3099},
+                          next_ms[] = {1300, 1900, 2500, 3100};
+    for (size_t i = 0; i < 4; i++) {
+        struct lease lease = granted_at(sent_ms[i]);
+        ck_assert_uint_eq(lease_renew_at_ms(&lease, 600100), next_ms[i]);
+    }
 }
 END_TEST
 
-START_TEST(a_failure_is_tried_again_after_the_wait)
+START_TEST(a_failed_request_is_repeated_soon)
 {
-    struct lease lease = configured();
-    lease_sent(&lease, 2000);
-    lease_failed(&lease, 3000, 100);
-    ck_assert_uint_eq(lease_renew_at_ms(&lease), 3100);
-    ck_assert_uint_eq(lease.end_ms, 0);
-    ck_assert_uint_eq(lease_try_ms(&lease), 1000);
+    struct lease lease = granted_at(1000);
+    ck_assert_uint_eq(lease_timeout_ms(&lease), 1200);
+    ck_assert_uint_eq(lease_retry_ms(&lease, 100), 100);
+    ck_assert_uint_eq(lease_retry_ms(&lease, 2000), 240);
 }
 END_TEST
 
 START_TEST(nothing_is_started_near_the_end)
 {
-    struct lease lease = configured();
-    ck_assert(!lease_may_start(&lease, 0, false)); /* there has been none */
-    lease.end_ms = 20000;
+    ck_assert(!lease_may_start(&(struct lease){.end_ms = 0}, 0, false));
+    struct lease lease = granted_at(8000);
     ck_assert(lease_may_start(&lease, 19499, false));
     ck_assert(!lease_may_start(&lease, 19500, false));
-    /* What dies with the lease needs a tenth and a quarter more. */
-    ck_assert(lease_may_start(&lease, 16499, true));
-    ck_assert(!lease_may_start(&lease, 16500, true));
+    /* What ends with the lease needs a tenth and a third of it. */
+    ck_assert(lease_may_start(&lease, 14799, true));
+    ck_assert(!lease_may_start(&lease, 14800, true));
     ck_assert(!lease_may_start(&lease, 30000, true));
+}
+END_TEST
+
+START_TEST(witnesses_extend_only_a_lease_that_still_runs)
+{
+    struct lease lease = granted_at(1000);
+    ck_assert(!lease_vouched(&lease, 0, 5000));
+    ck_assert(!lease_vouched(&lease, 1000, 5000));
+    ck_assert(!lease_vouched(&lease, 12900, 13000));
+    ck_assert_uint_eq(lease.end_ms, 13000);
+    ck_assert(lease_vouched(&lease, 12900, 12999));
+    ck_assert_uint_eq(lease.end_ms, 24900);
+    ck_assert_uint_eq(lease_needs_witnesses_at_ms(&lease), 15500);
+}
+END_TEST
+
+START_TEST(witnesses_extend_it_no_further_than_the_longest_outage)
+{
+    struct lease lease = granted_at(1000);
+    lease.max_outage_ms = 0;
+    ck_assert_uint_eq(lease_needs_witnesses_at_ms(&lease), UINT64_MAX);
+    ck_assert(!lease_vouched(&lease, 12000, 12000));
+    lease.max_outage_ms = 20000;
+    ck_assert_uint_eq(lease_needs_witnesses_at_ms(&lease), 3600);
+    ck_assert(lease_vouched(&lease, 12000, 12000));
+    ck_assert_uint_eq(lease.end_ms, 21000);
+    ck_assert_uint_eq(lease_needs_witnesses_at_ms(&lease), UINT64_MAX);
+    ck_assert(!lease_vouched(&lease, 20000, 20000));
+}
+END_TEST
+
+START_TEST(during_maintenance_witnesses_are_needed_only_for_its_last_lease)
+{
+    struct lease lease = granted_at(1000);
+    lease_granted(&lease, 1000, 60000 + 12000);
+    ck_assert_uint_eq(lease_needs_witnesses_at_ms(&lease), 60000 + 3600);
+}
+END_TEST
+
+START_TEST(a_node_vouches_only_while_its_own_lease_is_overdue_and_runs)
+{
+    struct lease lease = granted_at(1000);
+    ck_assert(!lease_may_vouch(&(struct lease){.end_ms = 0}, 5000));
+    ck_assert(!lease_may_vouch(&lease, 3599));
+    ck_assert(lease_may_vouch(&lease, 3600));
+    ck_assert(!lease_may_vouch(&lease, 13000));
+    lease_vouched(&lease, 4000, 4000); /* which is no sign of a leader */
+    ck_assert(lease_may_vouch(&lease, 4001));
+    lease_granted(&lease, 5000, 12000);
+    ck_assert(!lease_may_vouch(&lease, 5001));
 }
 END_TEST
 
@@ -107,33 +141,21 @@ START_TEST(a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped)
 }
 END_TEST
 
-START_TEST(renewals_return_to_their_phase_and_are_never_put_off_for_it)
-{
-    static const uint64_t sent_ms[] = {1000, 2300, 4307, 8299},
-                          next_ms[] = {2300, 4300, 6300, 8300};
-    struct lease lease = {0};
-    for (size_t i = 0; i < 4; i++) {
-        lease_sent(&lease, sent_ms[i]);
-        lease_granted(&lease, sent_ms[i] + 1, 10000, 500);
-        lease_keep_phase(&lease, 1000300);
-        ck_assert_uint_eq(lease_renew_at_ms(&lease), next_ms[i]);
-    }
-}
-END_TEST
-
 Suite *suite_lease(void)
 {
     Suite *suite = suite_create("lease");
-    TCase *lease = tcase_create("lease");
-    tcase_add_test(lease, it_counts_from_when_the_request_was_sent);
-    tcase_add_test(lease, a_late_grant_is_renewed_at_once);
-    tcase_add_test(lease, a_second_server_is_asked_before_the_first_has_failed);
-    tcase_add_test(lease, renewals_return_to_their_phase_and_are_never_put_off_for_it);
-    tcase_add_test(lease, it_never_moves_back);
-    tcase_add_test(lease, a_failure_is_tried_again_after_the_wait);
-    tcase_add_test(lease, nothing_is_started_near_the_end);
-    tcase_add_test(lease, a_loop_that_does_not_answer_for_a_minute_has_stopped);
-    tcase_add_test(lease, a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped);
-    suite_add_tcase(suite, lease);
+    TCase *tests = tcase_create("lease");
+    tcase_add_test(tests, it_counts_from_when_the_request_was_sent_and_never_moves_back);
+    tcase_add_test(tests, new_terms_replace_it);
+    tcase_add_test(tests, renewals_return_to_their_phase_and_are_never_put_off_for_it);
+    tcase_add_test(tests, a_failed_request_is_repeated_soon);
+    tcase_add_test(tests, nothing_is_started_near_the_end);
+    tcase_add_test(tests, witnesses_extend_only_a_lease_that_still_runs);
+    tcase_add_test(tests, witnesses_extend_it_no_further_than_the_longest_outage);
+    tcase_add_test(tests, during_maintenance_witnesses_are_needed_only_for_its_last_lease);
+    tcase_add_test(tests, a_node_vouches_only_while_its_own_lease_is_overdue_and_runs);
+    tcase_add_test(tests, a_loop_that_does_not_answer_for_a_minute_has_stopped);
+    tcase_add_test(tests, a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped);
+    suite_add_tcase(suite, tests);
     return suite;
 }
