@@ -18,8 +18,8 @@ struct lease_clock {
     uint64_t lease_ms;
 };
 
-/* Replaces the lease; the end may move back. Returns false and changes nothing if a value is 0, or
- * beyond what any cluster can grant. */
+/* Replaces the lease; the end may move back. Returns false and changes nothing if no cluster can
+ * have granted it. */
 bool lease_clock_set(struct lease_clock *lease, uint64_t now_ms, uint64_t end_ms,
                      uint64_t lease_ms);
 /* When a child with that `shutdown_ms` (-1: forever) is asked to end. */
