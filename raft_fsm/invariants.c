@@ -1,4 +1,5 @@
 /* invariants.c — the invariants of the state as a whole. */
+#include "model/lease_terms.h"
 #include "model/limits.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
@@ -177,11 +178,27 @@ static bool audit_name(const struct name_record *record, uint64_t refreshed_inde
     return audit->broken == NULL;
 }
 
+static const char *lease_check_invariants(const struct state *state)
+{
+    struct fault fault;
+    if (state->lease_ms < LIMIT_LEASE_MIN_MS || state->lease_ms > LIMIT_LEASE_MAX_MS ||
+        state->kill_budget_ms < 0 || state->kill_budget_ms > LIMIT_LEASE_MAX_MS ||
+        state->max_outage_ms < 0 || state->max_outage_ms > LIMIT_OUTAGE_MAX_MS ||
+        state->maintenance_ms < 0 || state->maintenance_ms > LIMIT_MAINTENANCE_MS)
+        return "a lease setting is out of range";
+    if (!lease_terms_check(state->terms, "", &fault)) return "its lease terms are invalid";
+    /* Terms of the lost history keep their version until the era settles. */
+    if (state->terms->version > state->revision && !state->era.settling)
+        return "its lease terms are newer than the state";
+    return NULL;
+}
+
 const char *state_check_invariants(const struct state *state)
 {
     struct audit audit = {.state = state};
     state_each_child(state, NULL, audit_child, &audit);
     if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
     if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
     if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
     if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);

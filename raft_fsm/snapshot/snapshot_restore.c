@@ -3,7 +3,6 @@
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/arena.h"
-#include "model/lease_terms.h"
 #include "model/spec/artifact.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"
@@ -52,8 +51,6 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->maintenance_ms = header->maintenance_ms;
     state->maintenance_until = header->maintenance_until;
     if (header->terms == NULL) return too_old;
-    struct fault fault;
-    if (!lease_terms_check(header->terms, "", &fault)) return "its lease terms are invalid";
     message_free(state->terms);
     state->terms = message_copy(&header->terms->base);
     state->rebalance = header->rebalance;
