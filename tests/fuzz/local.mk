@@ -68,6 +68,12 @@ tests_fuzz_fuzz_channel_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_channel_LDADD = agent/libagent.a $(MODEL_LIBS) $(UV_LIBS)
 tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_witness
+tests_fuzz_fuzz_witness_SOURCES = tests/fuzz/fuzz_witness.c tests/lib/terms.c tests/lib/terms.h $(FUZZ_DRIVER)
+tests_fuzz_fuzz_witness_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_witness_LDADD = $(AGENT_LIBS)
+tests_fuzz_fuzz_witness_DEPENDENCIES = agent/libagent.a model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_import
 tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_import_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=3000

@@ -47,9 +47,11 @@ static void on_changed(void *data)
 
 static bool start_server(const struct world *world, struct server *server, GError **error)
 {
-    const struct raft_node_member members[] = {{1, world->raft, "127.0.0.1:4700"},
-                                               {2, "127.0.0.1:1", "127.0.0.1:4710"},
-                                               {3, "127.0.0.1:2", "127.0.0.1:4720"}};
+    struct raft_node_member members[] = {
+        {1, world->other, "127.0.0.1:4700"},
+        {2, world->other != NULL ? world->other : "127.0.0.1:1", "127.0.0.1:4710"},
+        {3, "127.0.0.1:2", "127.0.0.1:4720"}};
+    members[world->options.id - 1].raft = world->raft;
     return server_start(server, members, world->members, NULL, error);
 }
 

@@ -13,7 +13,9 @@
 struct world {
     char *data_dir, *raft;
     struct server_options options;
-    size_t members; /* that it starts with; itself is the first */
+    size_t members; /* that it starts with; itself is the one with its id, 1 or 2 */
+    const char
+        *other; /* the Raft address of the other of those two; NULL: one where nobody listens */
     pthread_t thread;
     sem_t opened;
     struct controlplane *plane;

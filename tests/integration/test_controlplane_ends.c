@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -153,6 +154,53 @@ START_TEST(what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_clos
 }
 END_TEST
 
+static enum fault_code renew_n1(uint64_t session)
+{
+    struct call call;
+    call_open(&call, &world);
+    ck_assert(call_renew(&call, "n1", session));
+    enum fault_code code = call_wait(&call);
+    ck_assert_int_eq(call.operation.result.grant != NULL, code == FAULT_NONE);
+    call_close(&call);
+    return code;
+}
+
+/* It still takes itself for the leader, but another may have been elected by then. */
+START_TEST(a_leader_that_has_lost_its_quorum_grants_no_lease)
+{
+    struct world second;
+    world_make(&second);
+    world.members = second.members = 2;
+    world.other = second.raft;
+    second.other = world.raft;
+    second.options.id = 2;
+    second.options.election_timeout_ms = 60000; /* it never campaigns */
+    world.options.election_timeout_ms = 1000;
+    world.options.lease_ms = 60000;
+    pid_t follower = fork();
+    if (follower == 0) {
+        prctl(PR_SET_PDEATHSIG, SIGKILL);
+        world_start(&second);
+        for (;;)
+            pause();
+    }
+    world_start(&world);
+    uint64_t session = 0;
+    while (session == 0 || renew_n1(session) != FAULT_NONE) { /* until it is elected */
+        g_usleep(50000);
+        struct apply_result result = propose_for(&world, register_node("n1", "id", "boot"));
+        if (result.fault.code == FAULT_NONE) session = result.node->session;
+        apply_result_clear(&result);
+    }
+    kill(follower, SIGSTOP);
+    ck_assert_int_eq(waitpid(follower, NULL, WUNTRACED), follower);
+    ck_assert_int_eq(renew_n1(session), FAULT_NO_LEADER);
+    kill(follower, SIGKILL);
+    waitpid(follower, NULL, 0);
+    world_remove(&second);
+}
+END_TEST
+
 void add_ends(Suite *suite)
 {
     TCase *running = tcase_create("ends"), *own = tcase_create("own");
@@ -163,6 +211,7 @@ void add_ends(Suite *suite)
     tcase_add_checked_fixture(own, make_only, tear_down);
     tcase_add_test(own, a_kill_under_load_forgets_nothing_that_was_acknowledged);
     tcase_add_test(own, a_server_without_a_quorum_refuses_all_and_stops);
+    tcase_add_test(own, a_leader_that_has_lost_its_quorum_grants_no_lease);
     tcase_add_checked_fixture(unstarted, make_only, remove_only);
     tcase_add_test(unstarted,
                    what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_closed);

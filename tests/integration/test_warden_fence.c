@@ -351,6 +351,7 @@ START_TEST(what_could_not_be_ended_in_time_is_not_started)
     rig_expect(rig, WARDEN_FENCED, NULL);
     expect_refused(rig, "late");
     rig_lease(rig, rig_now_ms() + 1, LEASE_MS); /* over before anything can be done */
+    rig_expect(rig, WARDEN_FENCED, NULL);
     expect_refused(rig, "past");
     ck_assert_uint_eq(rig->hello.lease.end_ms, 0);
     rig_free(rig);

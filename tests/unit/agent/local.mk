@@ -4,6 +4,7 @@ check_PROGRAMS += tests/unit/agent/test_agent
 tests_unit_agent_test_agent_SOURCES = \
 	tests/lib/busy_daemon.c tests/lib/busy_daemon.h \
 	tests/lib/cases.c tests/lib/cases.h \
+	tests/lib/ports.c tests/lib/ports.h \
 	tests/lib/terms.c tests/lib/terms.h \
 	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
@@ -13,6 +14,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/test_check_command.c \
 	tests/unit/agent/test_checks.c \
 	tests/unit/agent/test_launch.c \
+	tests/unit/agent/test_lease_holder.c \
 	tests/unit/agent/test_logs.c \
 	tests/unit/agent/test_main.c \
 	tests/unit/agent/test_message_request.c \
@@ -41,7 +43,9 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_supervisor_assignments.c \
 	tests/unit/agent/decide/test_supervisor_checks.c \
 	tests/unit/agent/decide/test_supervisor_life.c \
-	tests/unit/agent/decide/test_supervisor_walk.c
+	tests/unit/agent/decide/test_supervisor_walk.c \
+	tests/unit/agent/decide/test_vouches.c \
+	tests/unit/agent/decide/test_witness_packet.c
 tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/decide/endings.txt\" \
 	-DWARDEN_PATH=\"$(abs_top_builddir)/brood-warden\"
 EXTRA_tests_unit_agent_test_agent_DEPENDENCIES = brood-runner

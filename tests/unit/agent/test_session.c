@@ -1,6 +1,7 @@
 #include "agent/session/session.h"
 #include "base/clock.h"
 #include "client/endpoints.h"
+#include "tests/lib/ports.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/fake_server.h"
 #include "tests/unit/agent/suites.h"
@@ -185,7 +186,8 @@ static void open_session(const char *servers)
                                   on_left,  on_servers,     warden_has_read};
     session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
-    session_start(session, &(struct warden_lease){.end_ms = 0}, "127.0.0.1:0", NULL);
+    g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
+    session_start(session, &(struct warden_lease){.end_ms = 0}, listen, NULL);
 }
 
 static void set_up(void)

@@ -30,5 +30,6 @@ TCase *waiting_tests(void);
 TCase *rebalance_tests(void);
 TCase *reconciler_tests(void);
 TCase *scheduler_tests(void);
+TCase *terms_planner_tests(void);
 
 #endif

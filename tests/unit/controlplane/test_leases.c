@@ -334,6 +334,8 @@ START_TEST(without_reports_a_lease_is_over_after_the_longest_outage)
     terms->longest->max_outage_ms = 50000;
     store(terms);
     renew(renewal_of('x', 0));
+    look();
+    now_ms += 5000; /* a pause of the leader does not prolong the outage */
     ck_assert_uint_eq(over_after_ms("", 0), 51000 + TERMS_KILL_BUDGET_MS);
 }
 END_TEST

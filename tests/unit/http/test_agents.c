@@ -76,7 +76,8 @@ START_TEST(a_node_joins_and_keeps_its_lease)
     expect_problem("not_found", NULL, "GET", "/v1/agents/n1/assignments", NULL);
     expect_problem("invalid", "/boot_id", "PUT", "/v1/agents/n1", "{\"id\":\"a1\"}");
     expect_problem("invalid", "/witness", "PUT", "/v1/agents/n1",
-                   "{\"id\":\"a1\",\"boot_id\":\"b1\",\"address\":\"10.0.0.1\",\"witness\":{}}");
+                   "{\"id\":\"a1\",\"boot_id\":\"b1\",\"address\":\"10.0.0.1\",\"witness\":{"
+                   "\"name\":\"n1\"}}");
     join_node();
     lease = g_strdup_printf("{\"session\":%" G_GUINT64_FORMAT "}", session);
     old = g_strdup_printf("{\"session\":%" G_GUINT64_FORMAT "}", session - 1);

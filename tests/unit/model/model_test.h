@@ -42,6 +42,7 @@ Suite *constraint_suite(void);
 Suite *signals_suite(void);
 Suite *secrets_suite(void);
 Suite *message_check_suite(void);
+Suite *lease_terms_suite(void);
 Suite *arena_suite(void);
 Suite *json_text_suite(void);
 Suite *json_tree_suite(void);

@@ -2,6 +2,7 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/raft_fsm/test_raft_fsm
 tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
+	tests/lib/terms.c tests/lib/terms.h \
 	tests/unit/raft_fsm/build.c \
 	tests/unit/raft_fsm/build.h \
 	tests/unit/raft_fsm/test_apply.c \
@@ -11,6 +12,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_cluster.c \
 	tests/unit/raft_fsm/test_era.c \
 	tests/unit/raft_fsm/test_handoff.c \
+	tests/unit/raft_fsm/test_lease_settings.c \
 	tests/unit/raft_fsm/test_main.c \
 	tests/unit/raft_fsm/test_manifest.c \
 	tests/unit/raft_fsm/test_names.c \

@@ -1,6 +1,7 @@
 /* Random sequences of commands, by seed: the invariants hold after each; two states that applied
  * the same log have the same bytes; a state that was restored half way ends like one that was not.
  */
+#include "tests/lib/terms.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -185,6 +186,24 @@ static void add_live(Brood__Command *command, const struct state *state, const c
     registration->children[0]->epoch = child_overlap_on(child, command->register_node->name);
 }
 
+/* Some of the settings are out of range, and some of the terms were planned from older ones. */
+static Brood__Command *random_lease_command(GRand *random, const struct state *state)
+{
+    static const char *const settings[] = {"lease_ms", "max_outage_ms", "maintenance_ms"};
+    static const char *const sets[] = {NULL, "a", "abcde", "ba"};
+    if (g_rand_boolean(random)) {
+        const char *setting = settings[g_rand_int_range(random, 0, 3)];
+        g_autofree char *text =
+            g_strdup_printf("{'%s':%d}", setting, g_rand_int_range(random, -1, 8) * 5000);
+        return put_settings(text);
+    }
+    const char *witnesses = sets[g_rand_int_range(random, 0, 4)];
+    Brood__Command *command =
+        put_terms(state, terms_new(4000, witnesses, sets[g_rand_int_range(random, 0, 3)]));
+    if (g_rand_int_range(random, 0, 4) == 0) command->put_cluster->terms->version = 1;
+    return command;
+}
+
 static Brood__Command *random_command(GRand *random, const struct state *state)
 {
     char child[8], node[4];
@@ -211,6 +230,7 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
     if (dice == 5) return random_name_command(random, state, child);
     if (dice == 6 && g_rand_int_range(random, 0, 4) == 0)
         return rebalance_command(state, g_rand_boolean(random));
+    if (dice == 7 && g_rand_boolean(random)) return random_lease_command(random, state);
     return random_child_command(random, state, child);
 }
 

@@ -358,6 +358,16 @@ START_TEST(a_start_is_what_the_warden_understands)
 }
 END_TEST
 
+START_TEST(a_lease_whose_note_is_too_long_is_refused)
+{
+    struct warden_lease message = lease;
+    message.note_size = WARDEN_NOTE_SIZE;
+    ck_assert_ptr_null(request_check(&message, sizeof message, NULL));
+    message.note_size += 1;
+    ck_assert_ptr_nonnull(request_check(&message, sizeof message, NULL));
+}
+END_TEST
+
 START_TEST(what_is_too_large_is_refused)
 {
     GError *error = NULL;
@@ -470,6 +480,7 @@ int main(void)
     tcase_add_test(tests, a_hook_may_close_the_link);
     tcase_add_test(tests, a_start_is_what_the_warden_understands);
     tcase_add_test(tests, what_is_too_large_is_refused);
+    tcase_add_test(tests, a_lease_whose_note_is_too_long_is_refused);
     tcase_add_test(tests, what_a_full_socket_does_not_take_is_sent_later_in_order);
     tcase_add_test(tests, a_lease_does_not_wait_for_a_thousand_starts);
     tcase_add_test(tests, waiting_starts_go_out_without_a_turn_of_the_loop);
