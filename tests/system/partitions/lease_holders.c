@@ -16,9 +16,11 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
+#define FIRST_PORT 10000 /* UDP; each node has the next */
 #define REGISTER_SPACING_MS 3
 #define TIMEOUT_MS 2000
-/* Longer than an agent's pause: here the failed requests of all nodes share one processor. */
+/* Longer than an agent's pause: here the failed requests of all nodes share one processor.
+ * retry_all makes up for it. */
 #define RETRY_MS 1000
 #define REPORT_MS 1000
 
@@ -27,6 +29,7 @@ struct fleet {
     size_t count;
     int warden[2]; /* one socket for all; it is read as soon as a node has written */
     atomic_bool leaving;
+    bool has_failures; /* since the last retry_all */
     uint64_t vouched;
     int64_t least_left_ms;
 };
@@ -38,6 +41,7 @@ struct node {
     struct lease_holder *holder;
     struct lease lease; /* as the warden knows it */
     uint64_t session, sent_ms;
+    bool failed; /* its last request */
     bool expired;
 };
 
@@ -82,9 +86,23 @@ static void send_request(void *data)
     request_slot_send(slot, "POST", "/lease", &request.base, TIMEOUT_MS);
 }
 
+/* A leader is back: the nodes that wait find it as soon as agents would. */
+static void retry_all(struct fleet *fleet, const char *leader)
+{
+    fleet->has_failures = false;
+    for (size_t i = 0; i < fleet->count; i++) {
+        struct node *node = &fleet->nodes[i];
+        if (!node->failed || node->slot.call != NULL) continue;
+        endpoints_follow(node->slot.endpoints, leader);
+        request_slot_schedule(&node->slot, i % (lease_retry_ms(&node->lease, RETRY_MS) + 1));
+    }
+}
+
 static void on_response(struct request_slot *slot, struct call_response *response)
 {
     struct node *node = slot->owner;
+    node->failed = response->message == NULL;
+    node->fleet->has_failures |= node->failed;
     if (response->message != NULL && node->session == 0) {
         const Brood__AgentRegistered *registered = response->message;
         node->session = registered->session;
@@ -95,6 +113,7 @@ static void on_response(struct request_slot *slot, struct call_response *respons
         endpoints_succeeded(slot->endpoints);
         endpoints_follow(slot->endpoints, grant->leader);
         deadline_set(&slot->next, lease_renew_at_ms(&node->lease, hash_pair(node->name, "")));
+        if (node->fleet->has_failures) retry_all(node->fleet, grant->leader);
     } else {
         node->expired |= response->status == 409;
         endpoints_failed(slot->endpoints);
@@ -117,10 +136,11 @@ static void report(uv_timer_t *timer)
 }
 
 static void node_start(struct fleet *fleet, size_t number, struct client *client,
-                       const char *servers, const char *listen)
+                       const char *servers, const char *host)
 {
     GError *error = NULL;
     struct node *node = &fleet->nodes[number];
+    g_autofree char *listen = g_strdup_printf("%s:%zu", host, FIRST_PORT + number);
     node->fleet = fleet;
     snprintf(node->name, sizeof node->name, "f%zu", number);
     const struct lease_holder_options options = {
@@ -157,10 +177,9 @@ int main(int argc, char **argv)
     GError *error = NULL;
     struct client *client = client_open(uv_default_loop(), &error);
     g_assert_no_error(error);
-    g_autofree char *listen = g_strconcat(argv[2], ":0", NULL);
     fleet.nodes = g_new0(struct node, fleet.count);
     for (size_t i = 0; i < fleet.count; i++)
-        node_start(&fleet, i, client, argv[1], listen);
+        node_start(&fleet, i, client, argv[1], argv[2]);
     uv_timer_t timer = {.data = &fleet};
     uv_timer_init(uv_default_loop(), &timer);
     uv_timer_start(&timer, report, REPORT_MS, REPORT_MS);

@@ -350,6 +350,7 @@ def fleet(program, count, cluster):
         cluster.wait_settled()
         cluster.power_off(*cluster.servers)
         expect_same_pids(cluster, before, 5 * lease_s(cluster))
+        expect_equal(report()["expired"], 0, "leases that expired during the outage")
         cluster.wires.mend()
         for server in cluster.servers:
             cluster.boot(server)
