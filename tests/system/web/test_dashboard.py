@@ -192,6 +192,21 @@ def it_shows_every_node_and_server_and_marks_the_leader(trial):
 
 
 @check
+def it_says_what_the_cluster_survives_and_warns_of_maintenance(trial):
+    trial.wait_text("#tolerance", "would survive an outage")
+    trial.wait_text("#node-list", "witness")
+    trial.api.ask("PATCH", "/v1/cluster", {"maintenance_ms": 60000})
+    try:
+        trial.wait_text("body", "Maintenance is on")
+        trial.shot("maintenance")
+    finally:
+        trial.api.ask("PATCH", "/v1/cluster", {"maintenance_ms": 0})
+    trial.browser.wait(
+        "return !document.body.innerText.includes('Maintenance is on');", what="the warning goes"
+    )
+
+
+@check
 def a_new_child_appears_without_a_reload(trial):
     trial.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], description=MARKUP, groups=["dash"])
     trial.api.put("dash-sleeper", ["/bin/sleep", "100000"])

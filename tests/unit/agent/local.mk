@@ -34,6 +34,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_http_response.c \
 	tests/unit/agent/decide/test_last_words.c \
 	tests/unit/agent/decide/test_lease.c \
+	tests/unit/agent/decide/test_local_status.c \
 	tests/unit/agent/decide/test_notify_message.c \
 	tests/unit/agent/decide/test_reports.c \
 	tests/unit/agent/decide/test_restart_policy.c \

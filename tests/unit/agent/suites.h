@@ -30,6 +30,7 @@ Suite *suite_port_owner(void);
 Suite *suite_http_response(void);
 Suite *suite_start_diagnosis(void);
 Suite *suite_last_words(void);
+Suite *suite_local_status(void);
 Suite *suite_secret_mask(void);
 Suite *suite_session(void);
 Suite *suite_lease_holder(void);

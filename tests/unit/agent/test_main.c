@@ -30,6 +30,7 @@ int main(void)
         suite_http_response,
         suite_start_diagnosis,
         suite_last_words,
+        suite_local_status,
         suite_secret_mask,
         suite_session,
         suite_lease_holder,

@@ -234,7 +234,7 @@ def dns_and_templates_keep_their_view_through_an_outage(cluster):
     source.write_text("{{#group web}}{{name}} {{/group}}")
     resolver = Resolver(cluster, cluster.port + 53)
     reader(cluster, "template", "template", source, file)
-    wait_until("it is written", lambda: file.read_text() == "web-1 web-2 ", 20 * cluster.slow)
+    wait_until("it is written", lambda: file.read_text() == "web-0 web-1 ", 20 * cluster.slow)
     services, written = resolver.records("web.brood SRV"), file.stat().st_mtime_ns
     expect_equal(len(services), 2, "services")
 
@@ -251,7 +251,7 @@ def dns_and_templates_keep_their_view_through_an_outage(cluster):
     cluster.wait_settled()
     unchanged()
     cluster.api("POST", "/v1/children/web-1/stop")
-    wait_until("it follows again", lambda: file.read_text() == "web-2 ", 20 * cluster.slow)
+    wait_until("it follows again", lambda: file.read_text() == "web-0 ", 20 * cluster.slow)
 
 
 TEMPLATE = """{{{{

@@ -4,10 +4,11 @@ agent status, and what brood status says of them."""
 import json
 import os
 import pathlib
+import shutil
 import signal
 import stat
 
-from harness import expect, expect_equal, process_alive, scenario, wait_until
+from harness import call, expect, expect_equal, process_alive, scenario, wait_until
 
 DONE, USAGE, TIMED_OUT = 0, 2, 7
 
@@ -38,7 +39,9 @@ def the_lease_settings_change_on_a_running_cluster(cluster):
     expect_equal(before["witnesses"], ["n1", "n2"], "witnesses")
     expect("request_key" not in json.dumps(before), "the request key is shown")
     for field, value in (("lease_ms", 1999), ("max_outage_ms", -1), ("maintenance_ms", 86400001)):
-        problem = cluster.api("PATCH", "/v1/cluster", {"lease_ms": 9000, field: value}, status=(400,))
+        problem = cluster.api(
+            "PATCH", "/v1/cluster", {"lease_ms": 9000, field: value}, status=(400,)
+        )
         expect_equal(problem["field"], f"/{field}", "the field of the error")
     expect_equal(settings(cluster)["lease_ms"], cluster.lease_ms, "the lease after refusals")
     run(cluster, "cluster", "set", code=USAGE)
@@ -108,6 +111,33 @@ def the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(cluster)
     run(cluster, "nodes", "confirm-dead", "n1", "--reason", "it is off")
     expect_equal(cluster.node("n1")["state"], "lost", "the node")
     wait_until("the alarm ends", lambda: "lease_unconfirmed" not in codes(cluster, "alarms"))
+
+
+@scenario(closed=True, servers=1, agents=3, lease_ms=3000, seconds=120)
+def a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
+    """n4 joins after the copy, so the recovered state knows it only from n1's lease terms."""
+    server, copy = cluster.server(1), os.path.join(cluster.directory, "copy")
+    shutil.copytree(server.directory, copy)
+    cluster.programs["agent-n4"] = cluster.new_agent("n4").start()
+    wait_until("n4 is a witness", lambda: "n4" in settings(cluster)["witnesses"], 30 * cluster.slow)
+    cluster.wait_settled()
+    server.end()
+    for node in ("n2", "n3", "n4"):
+        cluster.kill_node(node)
+    shutil.rmtree(server.directory)
+    shutil.copytree(copy, server.directory)
+    said = call(cluster.brood, "server", "recover", "--data-dir", server.directory, "--yes")
+    expect("confirm-dead" in said, said)
+    server.start()
+
+    def alarm():
+        alarms = settings(cluster)["alarms"]
+        return next((one["detail"] for one in alarms if one["code"] == "era_unsettled"), None)
+
+    detail = wait_until("the alarm", alarm, 30 * cluster.slow, 0.1)
+    expect("n2, n3, n4" in detail and "confirm-dead" in detail, detail)
+    expect_equal(run(cluster, "nodes", "confirm-dead", "n4"), "n4: confirmed dead\n", "output")
+    wait_until("it settles", lambda: not settings(cluster)["settling"], 30 * cluster.slow, 0.1)
 
 
 @scenario(closed=True, servers=1, agents=2, lease_ms=4000, seconds=90)

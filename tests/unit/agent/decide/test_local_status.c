@@ -1,0 +1,91 @@
+/* The lease and the witnesses, as `brood agent status` shows them. */
+#include "agent/decide/local_status.h"
+#include "base/message.h"
+#include "tests/unit/agent/suites.h"
+
+#define STATE(name) BROOD__LOCAL_LEASE__STATE__##name
+#define GRANTED_MS 100000
+
+static Brood__Witness witnesses[] = {BROOD__WITNESS__INIT, BROOD__WITNESS__INIT};
+static Brood__Witness *members[] = {&witnesses[0], &witnesses[1]};
+static Brood__WitnessSet set = BROOD__WITNESS_SET__INIT;
+static Brood__LeaseTerms terms;
+static struct lease lease;
+static struct vouches vouches;
+static struct supervisor *supervisor;
+static struct local_status_input input;
+
+static void set_up(void)
+{
+    set.members = members;
+    set.n_members = G_N_ELEMENTS(members);
+    brood__lease_terms__init(&terms);
+    terms.lease_ms = 10000;
+    terms.renew_ms = 500;
+    terms.max_outage_ms = 60000;
+    terms.witnesses = &set;
+    vouches = (struct vouches){0};
+    lease_set_terms(&lease, &terms);
+    lease_granted(&lease, GRANTED_MS, 10000);
+    supervisor = supervisor_new();
+    input = (struct local_status_input){"n1", supervisor, &lease, &terms, &vouches, false};
+}
+
+static void tear_down(void)
+{
+    supervisor_free(supervisor);
+}
+
+static void expect_lease(uint64_t now_ms, Brood__LocalLease__State state, int64_t remaining_ms,
+                         int64_t outage_remaining_ms)
+{
+    message_autofree Brood__LocalStatus *status = local_status_new(&input, now_ms);
+    ck_assert_int_eq(status->lease->state, state);
+    ck_assert_int_eq(status->lease->remaining_ms, remaining_ms);
+    ck_assert_int_eq(status->lease->outage_remaining_ms, outage_remaining_ms);
+}
+
+START_TEST(a_lease_is_granted_then_extended_then_ended)
+{
+    expect_lease(GRANTED_MS + 1000, STATE(GRANTED), 9000, 59000);
+    ck_assert(lease_vouched(&lease, GRANTED_MS + 3000, GRANTED_MS + 3000));
+    expect_lease(GRANTED_MS + 4000, STATE(EXTENDED), 9000, 56000);
+    expect_lease(GRANTED_MS + 13000, STATE(ENDED), 0, 0);
+    lease = (struct lease){0};
+    input.terms = NULL;
+    expect_lease(GRANTED_MS, STATE(NONE), 0, 0);
+}
+END_TEST
+
+START_TEST(a_long_grant_during_maintenance_is_not_an_extension)
+{
+    terms.maintenance_ms = 30000;
+    lease_granted(&lease, GRANTED_MS, 30000);
+    expect_lease(GRANTED_MS, STATE(GRANTED), 30000, 60000);
+    input.in_outage = lease_vouched(&lease, GRANTED_MS + 25000, GRANTED_MS + 25000);
+    expect_lease(GRANTED_MS + 25000, STATE(EXTENDED), 10000, 35000);
+}
+END_TEST
+
+START_TEST(a_witness_that_has_never_responded_is_not_reached)
+{
+    vouches_note_response(&vouches, 0, GRANTED_MS, false);
+    message_autofree Brood__LocalStatus *status = local_status_new(&input, GRANTED_MS + 700);
+    ck_assert_uint_eq(status->lease->witnesses_needed, 2);
+    ck_assert(status->witnesses[0]->reachable);
+    ck_assert_int_eq(status->witnesses[0]->since_response_ms, 700);
+    ck_assert(!status->witnesses[1]->reachable && !status->witnesses[1]->has_since_response_ms);
+}
+END_TEST
+
+Suite *suite_local_status(void)
+{
+    Suite *suite = suite_create("local_status");
+    TCase *tests = tcase_create("local_status");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, a_lease_is_granted_then_extended_then_ended);
+    tcase_add_test(tests, a_long_grant_during_maintenance_is_not_an_extension);
+    tcase_add_test(tests, a_witness_that_has_never_responded_is_not_reached);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
