@@ -25,6 +25,14 @@ static bool is_same_machine(const char *one, const char *other)
            (address_host_is_loopback(hosts[0]) && address_host_is_loopback(hosts[1]));
 }
 
+static unsigned count_slots(uint32_t slots)
+{
+    unsigned count = 0;
+    for (; slots != 0; slots >>= 1)
+        count += slots & 1;
+    return count;
+}
+
 static uint32_t witnesses_beside(const Brood__LeaseTerms *terms, const char *address)
 {
     uint32_t slots = 0;
@@ -46,8 +54,7 @@ static bool shares_machines(const struct tolerance_input *input, uint32_t down)
         for (size_t j = 0; j < input->server_count; j++) {
             const struct tolerance_server *server = &input->servers[j];
             uint32_t slots = witnesses_beside(input->terms, server->address) & ~down;
-            if (!server->reachable || __builtin_popcount(slots) <= __builtin_popcount(most))
-                continue;
+            if (!server->reachable || count_slots(slots) <= count_slots(most)) continue;
             worst = server->address;
             most = slots;
         }
