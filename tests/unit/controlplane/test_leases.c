@@ -430,6 +430,32 @@ START_TEST(terms_of_the_lost_history_lengthen_what_the_leader_assumes)
 }
 END_TEST
 
+/* ---------------------------------------------------------------- what operators are told */
+
+START_TEST(a_node_counts_as_isolated_only_after_a_whole_lease)
+{
+    store(terms_new(10000, "abc", NULL));
+    for (; now_ms <= START_MS + 10000; tick("", 0)) {
+        struct lease_renewal renewal = renewal_of('x', 0);
+        renewal.unreachable = 0x2;
+        renew(renewal);
+        ck_assert(status_of_x().isolated == (now_ms == START_MS + 10000));
+    }
+    renew(renewal_of('x', 0));
+    ck_assert(!status_of_x().isolated);
+}
+END_TEST
+
+START_TEST(an_unconfirmed_lease_counts_as_stuck_only_after_a_whole_lease)
+{
+    store(terms_new(10000, "abc", NULL));
+    renew(renewal_of('x', 0));
+    for (; now_ms < START_MS + OVER_MS + 10000; tick("", 0))
+        ck_assert(!status_of_x().stuck);
+    ck_assert(status_of_x().stuck);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leases");
@@ -458,6 +484,8 @@ int main(void)
                         G_N_ELEMENTS(eras));
     tcase_add_test(tests, an_era_settles_a_lease_after_a_witness_is_confirmed_dead);
     tcase_add_test(tests, terms_of_the_lost_history_lengthen_what_the_leader_assumes);
+    tcase_add_test(tests, a_node_counts_as_isolated_only_after_a_whole_lease);
+    tcase_add_test(tests, an_unconfirmed_lease_counts_as_stuck_only_after_a_whole_lease);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
