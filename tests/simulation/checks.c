@@ -155,6 +155,9 @@ void checks_began(const struct task *task)
         trace("n%u: process of %s %" G_GUINT64_FORMAT "/%u", task->node, task->name, task->epoch,
               task->incarnation);
         coverage_count(COVERED_STARTED);
+        const struct agent_node *node = node_get(task->node);
+        if (machine_boot_us(&node->machine) / 1000 >= kernel_lease_end_ms(node->kernel))
+            coverage_count(COVERED_STARTED_WITHOUT_LEASE);
         if (!lease_checks_is_exempt(task->node)) check_fence_grows(task);
     }
     check_alone(task);

@@ -1,5 +1,5 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
- * (output, HTTP), and agent/warden_link.h over the simulated kernel. */
+ * (output, HTTP, status), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
 #include "agent/stop_signal.h"
 #include "base/error.h"
@@ -136,6 +136,18 @@ const char *agent_http_address(const struct agent_http *http)
 void agent_http_close(struct agent_http *http)
 {
     (void)http;
+}
+
+struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
+                                         char *(*describe)(void *data), void *data, GError **error)
+{
+    (void)loop, (void)data_dir, (void)describe, (void)data, (void)error;
+    return (struct status_socket *)&nothing;
+}
+
+void status_socket_close(struct status_socket *status)
+{
+    (void)status;
 }
 
 /* Simulated specs have no health checks. */

@@ -209,13 +209,14 @@ static void note_registration(const Brood__RegisterNode *command)
         leases.last_terms_known = true;
 }
 
-static void note_node_change(const Brood__NodeChange *change)
+static void note_node_change(const struct state *state, const Brood__NodeChange *change)
 {
     unsigned number = node_named(change->name)->number;
     if (change->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD)
         coverage_count(COVERED_CONFIRMED_DEAD);
     if (change->kind != BROOD__NODE_CHANGE__KIND__LOST) return;
     coverage_count(COVERED_NODE_LOST);
+    if (node_is_flapping(state_node(state, change->name))) coverage_count(COVERED_FLAPPING);
     check_over(number, "is declared lost");
     leases.holders[number].lost = true;
 }
@@ -229,7 +230,7 @@ void lease_checks_applied(const struct state *state, const Brood__Command *comma
         if (result->registered != NULL) note_registration(command->register_node);
         break;
     case BROOD__COMMAND__KIND_NODE_CHANGE:
-        if (result->changed) note_node_change(command->node_change);
+        if (result->changed) note_node_change(state, command->node_change);
         break;
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
         if (command->put_cluster->terms == NULL) break;

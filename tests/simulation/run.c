@@ -1,4 +1,6 @@
 #include "tests/simulation/run.h"
+#include "base/message.h"
+#include "controlplane/decide/bad_nodes.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/network.h"
@@ -9,6 +11,7 @@
 #include <string.h>
 
 #define POLL_INTERVAL SECOND /* the interval of checking whether all has settled */
+#define ASSIST_AFTER (30 * SECOND)
 
 /* What a seed decides before anything happens. */
 struct setting {
@@ -122,6 +125,31 @@ static bool undrain_all(void)
     return true;
 }
 
+/* Does what the servers leave to an operator. */
+static bool assist_node(const struct node_record *node, void *state)
+{
+    /* A reboot that the leader took for a clone, with too few witnesses left: docs/outages.md. */
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT &&
+        strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
+        workload_confirm_dead(node->name);
+    /* Its penalties would take many minutes to decay. */
+    if (node->aside_reason != NULL &&
+        state_node_penalty(state, node->name, NULL, state_at_ms(state)) >= GOOD_NODE_POINTS) {
+        Brood__Command *command = workload_node(node->name, BROOD__NODE_CHANGE__KIND__PATCH);
+        command->node_change->patch = message_new(&brood__node_patch__descriptor);
+        MESSAGE_SET(command->node_change->patch, eligible, true);
+        workload_submit(command, NULL, NULL);
+    }
+    return true;
+}
+
+static void assist_all(void)
+{
+    const struct server *leader = servers_leader();
+    if (leader != NULL)
+        state_each_node(server_state(leader), NULL, assist_node, (void *)server_state(leader));
+}
+
 /* A child that exhausted its restart budget waits up to LIMIT_RESTART_WAIT_MS longer. */
 static void settle(const struct setting *setting)
 {
@@ -134,6 +162,7 @@ static void settle(const struct setting *setting)
     bool waits, undrained = false;
     for (;;) {
         undrained = undrained || undrain_all();
+        if (world_now() >= begun + ASSIST_AFTER) assist_all();
         run_until(world_now() + POLL_INTERVAL);
         if (world_failure() != NULL) return;
         g_free(why);
