@@ -1,9 +1,11 @@
 """The long runs about outages of the servers (docs/outages.md). Overlaps are detected without
 brood's help, by the children's locks and by the census of cgroups (watch.py)."""
 
+import contextlib
 import functools
 import json
 import os
+import pathlib
 import random
 import resource
 import shutil
@@ -17,6 +19,7 @@ from machines import NET
 from programs import Program
 
 NODES, NAMES = 5, 10
+PRIORITY = -12  # nice value of the simulated nodes
 
 
 def register(options):
@@ -173,6 +176,17 @@ class Round:
         self.pause(1, 2)
         return alone
 
+    def all_nodes_miss_the_leader_and_one_does_not_return(self):
+        """The leader's own grant to that node ends long before what the witnesses gave it. The
+        others return before their grants end, or the leader would hold all moves anyway."""
+        alone, _ = self.split_nodes(1)
+        self.wires.separate(self.cluster.agents, self.cluster.servers)
+        self.pause(0.7, 0.95)
+        self.wires.rules.clear()  # and replaced in one step
+        self.wires.separate(alone, self.cluster.servers)
+        self.pause(1, 2)
+        return alone
+
     def an_outage_begins_during_a_failover(self):
         alone, _ = self.split_nodes(1)
         self.wires.separate(alone, self.cluster.servers)
@@ -282,6 +296,7 @@ class Round:
 FAULTS = [
     Round.a_node_reaches_the_witnesses_but_no_server,
     Round.the_servers_return_to_all_nodes_but_one,
+    Round.all_nodes_miss_the_leader_and_one_does_not_return,
     Round.an_outage_begins_during_a_failover,
     Round.the_servers_are_with_one_node,
     Round.the_servers_are_with_two_nodes,
@@ -338,6 +353,10 @@ def fleet(program, count, cluster):
     holders = Program(
         cluster, "holders", [program, ",".join(cluster.addresses()), f"{NET}.254", str(count)]
     ).start()
+    # One process does the work of many machines, so it needs more than one share of a processor.
+    os.setpriority(os.PRIO_PROCESS, holders.process.pid, PRIORITY)
+    with contextlib.suppress(FileNotFoundError):  # a kernel without autogroups
+        pathlib.Path(f"/proc/{holders.process.pid}/autogroup").write_text(str(PRIORITY))
 
     def report():
         holders.expect_alive()
