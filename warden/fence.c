@@ -24,16 +24,18 @@ const struct warden_lease *fence_lease(void)
     return &last_message;
 }
 
-uint64_t fence_latest_start_ms(bool ends_with_lease)
+uint64_t fence_latest_start_ms(const struct warden_start *start)
 {
-    return ends_with_lease || lease.end_ms != 0 ? lease_clock_kill_ms(&lease) : UINT64_MAX;
+    bool needs_lease =
+        start->ends_with_lease || (start->identity.incarnation <= 1 && lease.end_ms != 0);
+    return needs_lease ? lease_clock_kill_ms(&lease) : UINT64_MAX;
 }
 
-bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms)
+bool fence_allows_start(const struct warden_start *start)
 {
     uint64_t now_ms = clock_boot_ms();
-    if (ends_with_lease) return lease_clock_allows(&lease, now_ms, shutdown_ms);
-    return now_ms < fence_latest_start_ms(false);
+    if (start->ends_with_lease) return lease_clock_allows(&lease, now_ms, start->shutdown_ms);
+    return now_ms < fence_latest_start_ms(start);
 }
 
 static void set_lease(const struct warden_lease *message)

@@ -15,10 +15,11 @@ void fence_restore_lease(const struct warden_lease *message);
 /* The last message that was accepted; all zero before the first. */
 const struct warden_lease *fence_lease(void);
 
-bool fence_allows_start(bool ends_with_lease, int64_t shutdown_ms);
-/* The last moment for an exec. Once there has been a lease it applies to every process: the request
- * may have waited while the warden was paused, and its child may run elsewhere by now. */
-uint64_t fence_latest_start_ms(bool ends_with_lease);
+bool fence_allows_start(const struct warden_start *start);
+/* The last moment for an exec. Once there has been a lease it applies to the first process of
+ * every epoch: the request may have waited while the warden was paused, and its child may run
+ * elsewhere by now. There is none for the restart of a child that outlives the lease. */
+uint64_t fence_latest_start_ms(const struct warden_start *start);
 /* Arms the timer for a new process. */
 void fence_watch(const struct process *process);
 

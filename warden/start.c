@@ -56,7 +56,7 @@ static struct process *admit(const struct warden_start *start)
         refuse(identity, WARDEN_STEP_TABLE, ESHUTDOWN);
         return NULL;
     }
-    if (!fence_allows_start(start->ends_with_lease, start->shutdown_ms)) {
+    if (!fence_allows_start(start)) {
         refuse(identity, WARDEN_STEP_LEASE, ETIME);
         return NULL;
     }
@@ -180,7 +180,7 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
         .outcome = pipes->outcome[1],
         .enter_limits = limits_enter,
         .channel = pipes->channel[1],
-        .latest_ms = fence_latest_start_ms(start->ends_with_lease),
+        .latest_ms = fence_latest_start_ms(start),
     };
     memcpy(spawn.limits, process->limits, sizeof spawn.limits); /* it inherits no table */
     spawn.shared = spawn.output < SPAWN_LOW_DESCRIPTORS && spawn.error < SPAWN_LOW_DESCRIPTORS &&

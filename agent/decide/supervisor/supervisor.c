@@ -186,6 +186,15 @@ void supervisor_set_ports(struct supervisor *supervisor, const char *name,
     if (child != NULL) child_set_ports(child, ports, count);
 }
 
+/* A recovered cluster moves an idle child at once. So one that may restart while the registration
+ * is under way is not idle. */
+static bool is_idle(const struct supervisor *supervisor, const struct child *child)
+{
+    if (child_state_is_final(child->state)) return true;
+    return !child_state_is_alive(child->state) && child->state != CHILD_RECALLED &&
+           !supervisor_restarts_without_lease(supervisor, child);
+}
+
 void supervisor_each(const struct supervisor *supervisor,
                      void (*visit)(const struct supervisor_child_view *view, void *data),
                      void *data)
@@ -199,7 +208,7 @@ void supervisor_each(const struct supervisor *supervisor,
             .epoch = child->live_epoch,
             .incarnation = child->live_incarnation,
             .live = !child_state_is_final(child->state),
-            .idle = !child_state_is_alive(child->state) && child->state != CHILD_RECALLED,
+            .idle = is_idle(supervisor, child),
             .disowned = disowned,
             .unkillable = child->unkillable && child_state_is_alive(child->state),
             .conflict = child->conflict && !disowned,

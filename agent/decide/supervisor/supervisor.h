@@ -151,7 +151,7 @@ struct supervisor_child_view {
     uint64_t epoch; /* of the process that may live, else of the assignment */
     uint32_t incarnation;
     bool live;
-    bool idle;           /* nothing of it lives: it waits for its start, or has ended */
+    bool idle;           /* nothing of it lives, or starts without a lease */
     bool disowned;       /* being killed; it has no status */
     bool unkillable;     /* it was killed, and does not end */
     bool conflict;       /* another has its place: its state is requested before it is killed */

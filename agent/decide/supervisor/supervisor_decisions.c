@@ -5,11 +5,21 @@
 
 #define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
 
+/* A lease that has ended still shows that this warden has run since a leader last granted one. So
+ * there has been no reboot, leave or shutdown, which the servers would take as proof of death. */
+bool supervisor_restarts_without_lease(const struct supervisor *supervisor,
+                                       const struct child *child)
+{
+    return !spec_ends_with_lease(child->assignment->spec) && child->status->has_started_at &&
+           supervisor->lease.end_ms != 0;
+}
+
 static bool may_start(const struct supervisor *supervisor, const struct child *child)
 {
     bool ends_with_lease = spec_ends_with_lease(child->assignment->spec);
     return supervisor->listed && !supervisor->leaving && !child->conflict &&
-           lease_may_start(&supervisor->lease, supervisor->now_ms, ends_with_lease);
+           (supervisor_restarts_without_lease(supervisor, child) ||
+            lease_may_start(&supervisor->lease, supervisor->now_ms, ends_with_lease));
 }
 
 enum life_event supervisor_decide_start(const struct supervisor *supervisor,

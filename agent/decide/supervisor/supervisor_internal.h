@@ -74,6 +74,10 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
 enum life_event supervisor_decide_not_started(struct supervisor *supervisor, struct child *child,
                                               const struct start_failure *failure);
 enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct child *child);
+/* Whether the child, which must have an assignment, may be started again although the lease has
+ * ended. docs/partition-policies.md has the rules. */
+bool supervisor_restarts_without_lease(const struct supervisor *supervisor,
+                                       const struct child *child);
 
 /* supervisor_assignments.c: each handles the event of its name. */
 bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,

@@ -303,12 +303,47 @@ START_TEST(what_is_held_through_a_partition_needs_the_kill_budget_alone)
 }
 END_TEST
 
-START_TEST(a_crash_without_a_lease_waits_for_it)
+START_TEST(a_crash_under_a_warden_that_has_had_no_lease_waits_for_one)
 {
     running("db partition=hold", "db");
     no_lease(s);
     exited(s, "db", 1), expect(s, "report db starting");
     lease_until(s, 9000), expect(s, "start db 1.2; report db starting");
+}
+END_TEST
+
+START_TEST(a_child_that_outlives_the_lease_restarts_after_it_has_ended)
+{
+    running(_i == 0 ? "db partition=hold initial=500" : "db partition=overlap initial=500", "db");
+    lease_until(s, 10), at(s, 20);
+    exited(s, "db", 1), expect(s, "start db 1.2; report db starting");
+    at(s, 30), exited(s, "db", 1), expect(s, "report db backoff");
+    at(s, 530), timer(s), expect(s, "start db 1.3; report db starting");
+}
+END_TEST
+
+START_TEST(an_ended_lease_allows_no_first_start_and_no_restart_of_a_fenced_child)
+{
+    running("web", "web");
+    lease_until(s, 10), at(s, 20);
+    want_up(s, "db partition=hold"), expect(s, "report db starting");
+    exited(s, "web", 1), expect(s, "report web starting");
+}
+END_TEST
+
+static void note_idle(const struct supervisor_child_view *view, void *data)
+{
+    if (view->idle) g_string_append(data, view->name);
+}
+
+START_TEST(a_child_that_may_restart_without_a_lease_is_not_registered_as_idle)
+{
+    want_up(s, "db partition=hold initial=500"), started(s, "db", 4711);
+    want_up(s, "web initial=500"), started(s, "web", 4712);
+    exited(s, "db", 1), exited(s, "db", 1), exited(s, "web", 1), exited(s, "web", 1);
+    g_autoptr(GString) idle = g_string_new(NULL);
+    supervisor_each(s->supervisor, note_idle, idle);
+    ck_assert_str_eq(idle->str, "web");
 }
 END_TEST
 
@@ -401,7 +436,10 @@ Suite *suite_supervisor(void)
     tcase_add_test(lease, a_fenced_child_is_over_and_says_why);
     tcase_add_test(lease, nothing_is_started_without_a_lease_and_all_that_waits_once_it_is_back);
     tcase_add_test(lease, what_is_held_through_a_partition_needs_the_kill_budget_alone);
-    tcase_add_test(lease, a_crash_without_a_lease_waits_for_it);
+    tcase_add_test(lease, a_crash_under_a_warden_that_has_had_no_lease_waits_for_one);
+    tcase_add_loop_test(lease, a_child_that_outlives_the_lease_restarts_after_it_has_ended, 0, 2);
+    tcase_add_test(lease, an_ended_lease_allows_no_first_start_and_no_restart_of_a_fenced_child);
+    tcase_add_test(lease, a_child_that_may_restart_without_a_lease_is_not_registered_as_idle);
     tcase_add_test(lease, a_back_off_that_is_due_without_a_lease_waits_for_it);
     tcase_add_test(lease, a_start_that_the_warden_refuses_for_the_lease_is_no_crash);
     suite_add_tcase(suite, lease);
