@@ -268,6 +268,7 @@ static bool open_session(struct agent *agent, GError **error)
         .lease = on_lease,
         .assignments = agent_on_assignments,
         .ended_known = on_ended_known,
+        .announced = agent_stop_all,
         .left = agent_on_left,
         .servers = on_servers,
         .warden_has_read = warden_has_read,

@@ -59,7 +59,8 @@ struct agent {
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */
-    bool leaving, reporting_leave;   /* a clean leave; its last report is under way */
+    bool leaving;                    /* a clean leave has been requested */
+    bool stops_all, reporting_leave; /* its later stages: the stops, and the last report */
     bool restarting;                 /* only the agent exits; the warden starts another */
     bool warden_lost, finished;
 };
@@ -69,7 +70,6 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event);
 void agent_on_registered(const Brood__AgentRegistered *response, void *agent);
 void agent_on_assignments(const Brood__Assignments *response, bool whole, void *agent);
 void agent_report(struct agent *agent, const char *name);
-void agent_report_all(struct agent *agent);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
 /* Loads the children's records. Call it before the warden's first message. */
@@ -80,6 +80,8 @@ bool agent_recall(struct agent *agent, GError **error);
 void agent_leave(struct agent *agent);
 /* Begins a leave that was requested before that list was complete. */
 void agent_leave_begin(struct agent *agent);
+/* session_hooks.announced: stops the children. */
+void agent_stop_all(void *agent);
 /* During a leave, after a child has ended: reports the leave if none is left. */
 void agent_leave_check(struct agent *agent);
 /* session_hooks.left. */

@@ -328,7 +328,7 @@ static bool cancel_start(struct agent *agent, const struct supervisor_effect *ef
 /* An agent that is leaving waits for this stop, and for hooks.after_stop. */
 static void await_stop(struct agent *agent, const struct supervisor_effect *effect)
 {
-    if (!agent->leaving || agent->reporting_leave) return;
+    if (!agent->stops_all || agent->reporting_leave) return;
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     int64_t limit_ms = effect->kill_after_ms;
     if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
@@ -458,6 +458,19 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     reports_put(agent->reports, &reported);
 }
 
+/* As put_report. An end that cannot be reported yet must not leave the child `running`. */
+static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *status)
+{
+    Brood__ChildStatus reported = *status;
+    if (!may_report(agent, status)) {
+        reported.state = BROOD__CHILD_STATE__STOPPING;
+        reported.reason = (char *)"it has ended, but its node cannot record that: check its disk";
+        reported.ended = reported.limit_reached = reported.has_failure = FALSE;
+        reported.last_exit = NULL; /* it is counted with the end */
+    }
+    put_report(agent, &reported);
+}
+
 /* Each report is a write on every server, so it waits for what is about to follow: the outcome of
  * this start, or the other starts of a burst. The last of them find no backlog. */
 static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStatus *status)
@@ -486,8 +499,7 @@ void agent_report(struct agent *agent, const char *name)
     g_message("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
               status->epoch, state, status->incarnation, status->pid,
               status->reason != NULL ? status->reason : "");
-    if (!may_report(agent, status)) return;
-    put_report(agent, status);
+    put_recorded_report(agent, status);
     session_report(agent->session, report_wait_ms(agent, status));
 }
 
@@ -585,7 +597,7 @@ static void finish_turn(struct agent *agent)
 static void report_one(const struct supervisor_child_view *view, void *data)
 {
     struct agent *agent = data;
-    if (view->status != NULL && may_report(agent, view->status)) put_report(agent, view->status);
+    if (view->status != NULL) put_recorded_report(agent, view->status);
 }
 
 void agent_save_again(void *data)
@@ -606,7 +618,7 @@ void agent_save_again(void *data)
     session_report(agent->session, 0);
 }
 
-void agent_report_all(struct agent *agent)
+static void report_all(struct agent *agent)
 {
     supervisor_each(agent->supervisor, report_one, agent);
     session_report(agent->session, 0);
@@ -651,7 +663,7 @@ void agent_on_registered(const Brood__AgentRegistered *response, void *data)
     assignment_events_from_registration(&batch, response);
     feed_all(agent, &batch);
     assignment_events_close(&batch);
-    agent_report_all(agent);
+    report_all(agent);
     for (size_t i = 0; i < response->n_kill; i++) {
         const Brood__LiveChild *killed = response->kill[i];
         if (killed->name != NULL &&

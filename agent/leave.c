@@ -1,10 +1,11 @@
-/* leave.c — a node's clean leave: stop all children, give the lease up, report to the servers,
- * and let the warden exit. */
+/* leave.c — a node's clean leave: announce it, so that the children leave discovery; stop them;
+ * give the lease up; report that to the servers; and let the warden exit. */
 #include "agent/agent_internal.h"
 #include "base/clock.h"
 
-#define REPORT_MS 3000 /* for the last report to reach a server */
-#define FLUSH_MS 50    /* for the last message to reach the warden */
+#define ANNOUNCE_MS 1000 /* the longest that the stops wait for a server */
+#define REPORT_MS 3000   /* for the last report to reach a server */
+#define FLUSH_MS 50      /* for the last message to reach the warden */
 
 static void finish(struct agent *agent)
 {
@@ -24,13 +25,12 @@ void agent_on_left(bool reported, void *data)
 
 void agent_leave_check(struct agent *agent)
 {
-    if (!agent->ready || agent->finished || agent->reporting_leave ||
+    if (!agent->stops_all || agent->finished || agent->reporting_leave ||
         supervisor_any_alive(agent->supervisor))
         return;
     agent->reporting_leave = true;
     g_message("no child is left: giving up the lease");
     deadline_set(&agent->leave_limit, UINT64_MAX);
-    agent_report_all(agent);
     session_leave(agent->session, REPORT_MS);
 }
 
@@ -47,7 +47,16 @@ void agent_leave(struct agent *agent)
 
 void agent_leave_begin(struct agent *agent)
 {
-    session_hold(agent->session);
+    agent_feed(agent, &(struct supervisor_event){.kind = EVENT_PREPARE_LEAVE});
+    if (supervisor_any_alive(agent->supervisor))
+        session_announce_leave(agent->session, ANNOUNCE_MS);
+    else agent_stop_all(agent);
+}
+
+void agent_stop_all(void *data)
+{
+    struct agent *agent = data;
+    agent->stops_all = true;
     deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LEAVE,
                                                  .limit_ms = agent->options->stop_within_ms});

@@ -133,6 +133,9 @@ static void judge_node(cJSON *status, const cJSON *node)
     } else if (is_in(state, "drained", "draining")) {
         add_note(status, "node %s is %s: brood undrain %s allows children on it again", name, state,
                  name);
+    } else if (g_strcmp0(state, "leaving") == 0) {
+        add_note(status, "node %s is shutting down: each of its children moves once it has stopped",
+                 name);
     } else if (g_strcmp0(state, "left") == 0) {
         add_note(status, "node %s has left: its agent was stopped; brood nodes rm %s forgets it",
                  name, name);

@@ -2747,7 +2747,7 @@ components:
         address: {"type": "string"}
         http: {"type": "string"}
         labels: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        state: {"type": "string", "enum": ["ready", "silent", "lost", "draining", "drained", "left"]}
+        state: {"type": "string", "enum": ["ready", "silent", "lost", "draining", "drained", "leaving", "left"]}
         reason: {"type": "string"}
         eligible: {"type": "boolean", "description": "The node can receive children"}
         penalty: {"type": "integer", "description": "Points for recent failures of children on this node, halved every two minutes"}
@@ -3108,6 +3108,7 @@ components:
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
         spec_level: {"type": "integer", "minimum": 0, "default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
         uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
+        shutting_down: {"type": "boolean", "description": "As in a report"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
         past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer"}, "terms": {"$ref": "#/components/schemas/LeaseTerms"}}}
         witness: {"$ref": "#/components/schemas/Witness"}
@@ -3211,7 +3212,8 @@ components:
       properties:
         session: {"type": "integer"}
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
-        leaving: {"type": "boolean"}
+        shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`"}
+        leaving: {"type": "boolean", "description": "All children have ended. The node becomes `left`"}
         sequence: {"type": "integer", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
     ChildStatus:
       type: object

@@ -133,8 +133,8 @@ static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
 
 static void append_state(GString *out, struct request *request)
 {
-    static const char *const node_states[] = {"ready",    "silent",  "lost",
-                                              "draining", "drained", "left"};
+    static const char *const node_states[] = {"ready",   "silent",  "lost", "draining",
+                                              "drained", "leaving", "left"};
     g_autoptr(GHashTable) nodes = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) warnings = g_hash_table_new(g_str_hash, g_str_equal);

@@ -279,7 +279,8 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
     if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
     message.has_eligible = message.has_set_aside = message.has_penalty = true;
-    message.eligible = node->eligible && (!aside || node_is_flapping(node)) && !node->draining;
+    message.eligible =
+        node->eligible && (!aside || node_is_flapping(node)) && !node->draining && !node->leaving;
     message.set_aside = aside;
     message.penalty = penalty;
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;

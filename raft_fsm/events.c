@@ -9,7 +9,8 @@ struct events {
     struct event *ring[]; /* position modulo size_max */
 };
 
-static const char *const node_states[] = {"ready", "silent", "lost", "draining", "drained", "left"};
+static const char *const node_states[] = {"ready",   "silent", "lost",   "draining",
+                                          "drained", "left",   "leaving"};
 
 struct event *event_new(const struct event *draft, struct string_cache *strings)
 {

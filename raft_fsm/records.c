@@ -585,7 +585,7 @@ void node_copy_registration(struct node_record *node, const Brood__AgentRegistra
     Brood__AgentRegistration kept = *registration;
     kept.n_children = kept.n_former = kept.base.n_unknown_fields = 0;
     kept.past = NULL;
-    kept.has_uptime_ms = false;
+    kept.has_uptime_ms = kept.has_shutting_down = false;
     kept.has_containment = kept.has_weight = true;
     kept.weight = CLAMP(kept.weight, 1, LIMIT_NODE_WEIGHT);
     kept.labels = old->labels;

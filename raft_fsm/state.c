@@ -393,6 +393,7 @@ const char *state_node_state_name(const struct state *state, const struct node_r
     case BROOD__NODE_STATE__NODE_LEFT: return "left";
     default: break;
     }
+    if (node->leaving) return "leaving";
     if (!node->draining) return "ready";
     return state_node_child_count(state, node->name) > 0 ? "draining" : "drained";
 }
@@ -424,6 +425,7 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
     case BROOD__NODE_STATE__NODE_LEFT: return "left";
     default: return "lost";
     }
+    if (node->leaving) return "leaving";
     if (node->draining) return "draining";
     if (!node->eligible) return "not eligible";
     if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";

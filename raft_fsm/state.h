@@ -153,6 +153,7 @@ struct node_record {
     char *reason;
     bool eligible; /* may be given children */
     bool draining;
+    bool leaving;        /* its agent has announced a clean leave, and is stopping its children */
     bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
     char *aside_reason;  /* NULL, or why it is given no children for a while */
     /* See flapping.h. Times are milliseconds since 1970. */
@@ -303,8 +304,8 @@ struct supervisor_counts state_supervisor_counts(const struct state *state, cons
 /* The revision of the last change of any child, or of the cluster. */
 uint64_t state_children_index(const struct state *state);
 uint64_t state_cluster_index(const struct state *state);
-/* A node's state as it is shown: "ready", "silent", "lost", "draining", "drained" or "left".
- * Static. */
+/* A node's state as it is shown: "ready", "silent", "lost", "draining", "drained", "leaving" or
+ * "left". Static. */
 const char *state_node_state_name(const struct state *state, const struct node_record *node);
 /* May a child be placed on this node: is it ready and eligible, and do the spec's constraints hold?
  * NULL, or why not

@@ -283,12 +283,12 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
     slot->wanted_index = MAX(slot->wanted_index, wanted_index);
 }
 
-/* Events show draining as a state, although the record has it as a flag. */
+/* Events show leaving and draining as states, although the record has them as flags. */
 static int event_node_state(const struct node_record *node)
 {
-    return node->state == BROOD__NODE_STATE__NODE_READY && node->draining
-               ? (int)BROOD__NODE_STATE__NODE_DRAINING
-               : (int)node->state;
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return (int)node->state;
+    if (node->leaving) return BROOD__NODE_STATE__NODE_LEAVING;
+    return node->draining ? BROOD__NODE_STATE__NODE_DRAINING : BROOD__NODE_STATE__NODE_READY;
 }
 
 static bool same_labels(const Brood__AgentRegistration *a, const Brood__AgentRegistration *b)

@@ -103,6 +103,7 @@ const levels = {
   silent: 'warn',
   draining: 'busy',
   drained: 'quiet',
+  leaving: 'busy',
   left: 'quiet',
   'rolling out': 'busy',
   'rolling back': 'warn',

@@ -256,7 +256,7 @@ export function healthOf(store, problems) {
 // Nodes that an operator took out of service do not count as missing.
 export function nodesFact(nodes) {
   const count = (state) => nodes.filter((node) => node.state === state).length;
-  const away = ['draining', 'drained', 'left'].filter((state) => count(state) > 0);
+  const away = ['draining', 'drained', 'leaving', 'left'].filter((state) => count(state) > 0);
   const expected = nodes.length - away.reduce((sum, state) => sum + count(state), 0);
   return [
     `${count('ready')}/${expected} nodes ready`, ...away.map((state) => `${count(state)} ${state}`)

@@ -19,6 +19,8 @@
 #define REFUSED_RETRY_MS 1000
 #define UNREAD_RETRY_MS 5 /* no event signals that the warden has read everything */
 
+enum leave_stage { LEAVE_NONE, LEAVE_ANNOUNCED, LEAVE_FINAL };
+
 struct session {
     uv_loop_t *loop;
     struct client *client;
@@ -43,9 +45,11 @@ struct session {
     uint64_t report_sequence; /* of the last report in this session */
     uint64_t polled_ms;       /* when the last poll was sent */
     uint64_t conflict_logged_ms, failure_logged_ms;
-    bool holding, leaving;
-    bool report_failed;      /* the last one: it waits for another try */
-    bool leave_acknowledged; /* the leader knows of the leave */
+    enum leave_stage leave;              /* how far the node is */
+    enum leave_stage leave_sent;         /* what the last report has said */
+    enum leave_stage leave_acknowledged; /* what the leader knows */
+    bool awaits_announcement;            /* hooks.announced is still to be called */
+    bool report_failed;                  /* the last one: it waits for another try */
 };
 
 /* ----------------------------------------------------------------- requests */
@@ -69,6 +73,14 @@ static uint64_t fail_over(struct request_slot *slot, const char *what,
     return endpoints_failed(slot->endpoints);
 }
 
+/* The announcement has arrived, or its time is up. */
+static void session_finish_announcement(struct session *session)
+{
+    deadline_set(&session->leave_limit, UINT64_MAX);
+    session->awaits_announcement = false;
+    session->hooks.announced(session->hooks.data);
+}
+
 /* The final report has arrived, or its time is up. */
 static void session_finish_leave(struct session *session)
 {
@@ -77,7 +89,7 @@ static void session_finish_leave(struct session *session)
     renewer_stop(session->renewer); /* a refused renewal would register the node again */
     request_slot_cancel(&session->polling);
     request_slot_cancel(&session->reporting);
-    session->hooks.left(session->leave_acknowledged, session->hooks.data);
+    session->hooks.left(session->leave_acknowledged == LEAVE_FINAL, session->hooks.data);
 }
 
 /* The session is over: register again. */
@@ -164,7 +176,7 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     } else {
         endpoints_succeeded(slot->endpoints);
         apply_assignments(session, assignments, whole);
-        if (session->id != 0 && !session->holding) request_slot_schedule(slot, 0);
+        if (session->id != 0 && session->leave != LEAVE_FINAL) request_slot_schedule(slot, 0);
     }
     if (assignments == NULL) return;
     bool was_large = assignments->n_assignments > LARGE_COUNT;
@@ -221,7 +233,7 @@ static void session_poll_is_late(void *data)
  * is still so at the next renewal, the server that we poll is behind. */
 static void session_note_newest(struct session *session, uint64_t index)
 {
-    if (index <= session->index || session->index == 0 || session->holding) {
+    if (index <= session->index || session->index == 0 || session->leave == LEAVE_FINAL) {
         session->behind = 0;
         return;
     }
@@ -243,15 +255,20 @@ static void reported(struct session *session, uint64_t index)
     endpoints_succeeded(session->reporting.endpoints);
     session->report_failed = false;
     if (index > session->min_index) session->min_index = index;
-    if (session->leaving) session->leave_acknowledged = true;
+    session->leave_acknowledged = session->leave_sent;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
+    if (session->awaits_announcement && session->leave_acknowledged == LEAVE_ANNOUNCED)
+        session_finish_announcement(session);
+}
+
+static bool has_report(const struct session *session)
+{
+    return session->leave != session->leave_acknowledged || reports_ready(session->reports);
 }
 
 static void report_by(struct session *session, uint64_t due_ms)
 {
-    if (session->id == 0) return;
-    if (session->holding && !session->leaving) return;
-    if (!session->leaving && !reports_ready(session->reports)) return;
+    if (session->id == 0 || !has_report(session)) return;
     struct deadline *next = &session->reporting.next;
     /* New statuses do not shorten the back-off after a failure. */
     if (next->due_ms == UINT64_MAX || (!session->report_failed && due_ms < next->due_ms))
@@ -264,13 +281,14 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     const Brood__ReportResponse *result = response->message;
     if (result != NULL) {
         reported(session, result->index);
-        if (session->leaving && reports_idle(session->reports)) session_finish_leave(session);
+        if (session->leave_acknowledged == LEAVE_FINAL && reports_idle(session->reports))
+            session_finish_leave(session);
         else report_by(session, session->report_due_ms);
         return;
     }
     reports_failed(session->reports);
     if (response->status == 409) {
-        if (session->leaving && session->leave_acknowledged)
+        if (session->leave_acknowledged == LEAVE_FINAL)
             session_finish_leave(session); /* the first batch has ended the session */
         else session_lost(session, "a report was refused");
         return;
@@ -285,9 +303,8 @@ static void session_send_reports(void *data)
 {
     struct request_slot *slot = data;
     struct session *session = slot->owner;
-    if (session->id == 0 || slot->call != NULL) return;
+    if (session->id == 0 || slot->call != NULL || !has_report(session)) return;
     Brood__AgentReport report = BROOD__AGENT_REPORT__INIT;
-    if (!session->leaving && !reports_ready(session->reports)) return;
     session->report_due_ms = 0;
     report.has_session = TRUE;
     report.session = session->id;
@@ -295,8 +312,9 @@ static void session_send_reports(void *data)
     report.sequence = ++session->report_sequence;
     report.children =
         (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports, &report.n_children);
-    report.has_leaving = session->leaving;
-    report.leaving = session->leaving;
+    report.has_shutting_down = report.shutting_down = session->leave == LEAVE_ANNOUNCED;
+    report.has_leaving = report.leaving = session->leave == LEAVE_FINAL;
+    session->leave_sent = session->leave;
     request_slot_send(slot, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS);
 }
 
@@ -308,15 +326,19 @@ void session_report(struct session *session, uint64_t wait_ms)
         session->report_due_ms = due_ms;
 }
 
-void session_hold(struct session *session)
+void session_announce_leave(struct session *session, uint64_t limit_ms)
 {
-    session->holding = true;
-    request_slot_cancel(&session->polling);
+    session->leave = LEAVE_ANNOUNCED;
+    session->awaits_announcement = true;
+    deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
+    session_report(session, 0);
 }
 
 void session_leave(struct session *session, uint64_t limit_ms)
 {
-    session->holding = session->leaving = true;
+    g_assert(!session->awaits_announcement);
+    session->leave = LEAVE_FINAL;
+    request_slot_cancel(&session->polling);
     /* No child needs the lease now. And once the leader has applied the leave it refuses renewals,
      * which would make us register again. */
     renewer_leave(session->renewer);
@@ -371,7 +393,7 @@ static void begin_renewals(void *data)
 {
     struct session *session = data;
     uint64_t now_ms = clock_boot_ms();
-    if (session->id == 0 || session->leaving) return;
+    if (session->id == 0 || session->leave == LEAVE_FINAL) return;
     bool waits =
         now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
     deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
@@ -385,6 +407,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     session->min_index = registered->index;
     session->behind = 0;
     session->report_sequence = 0;
+    session->leave_acknowledged = LEAVE_NONE;
     session->failure_logged_ms = 0;
     g_message("registered node=%s session=%" PRIu64 " adopt=%zu kill=%zu", session->node,
               registered->session, registered->n_adopt, registered->n_kill);
@@ -394,7 +417,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     session->hooks.registered(registered, session->hooks.data);
     renewer_set_servers(session->renewer, registered->servers, registered->n_servers);
     begin_renewals(session);
-    if (!session->holding) request_slot_schedule(&session->polling, 0);
+    if (session->leave != LEAVE_FINAL) request_slot_schedule(&session->polling, 0);
     session->report_failed = false;
     session_report(session, 0);
 }
@@ -440,6 +463,7 @@ static void send_registration(void *data)
     Brood__AgentRegistration *registration = session->hooks.describe(session->hooks.data);
     struct lease_view view = renewer_view(session->renewer);
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
+    registration->has_shutting_down = registration->shutting_down = session->leave != LEAVE_NONE;
     if (session->witness != NULL) registration->witness = message_copy(&session->witness->base);
     if (note != NULL && registration->past != NULL)
         registration->past->terms = g_steal_pointer(&note->terms);
@@ -478,8 +502,14 @@ static void open_slots(struct session *session)
 static void leave_limit_passed(void *data)
 {
     struct session *session = data;
-    g_warning("the leave could not be reported node=%s", session->node);
-    session_finish_leave(session);
+    if (session->awaits_announcement) {
+        g_warning("no server has acknowledged the shutdown; stopping the children node=%s",
+                  session->node);
+        session_finish_announcement(session);
+    } else {
+        g_warning("the leave could not be reported node=%s", session->node);
+        session_finish_leave(session);
+    }
 }
 
 static void session_free(void *data)

@@ -27,6 +27,7 @@ struct session_hooks {
     /* The cluster has other servers than before: "host:port,host:port". May be NULL. */
     void (*servers)(const char *servers, void *data);
     bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
+    void (*announced)(void *data);       /* after session_announce_leave */
 };
 
 struct session;
@@ -54,10 +55,11 @@ struct lease_view session_lease_view(const struct session *session);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);
-/* Stops polling, and holds reports back until session_leave, so that the leader does not assign
- * stopped children here again. Renewals go on. */
-void session_hold(struct session *session);
-/* Sends the final report. Calls `left` when it is acknowledged, or after `limit_ms`. */
+/* Tells the servers that the node is shutting down. Calls `announced` once: when they have
+ * acknowledged it, or after `limit_ms`. Polls, reports and renewals go on. */
+void session_announce_leave(struct session *session, uint64_t limit_ms);
+/* Gives the lease up and sends the final report. Calls `left` when it is acknowledged, or after
+ * `limit_ms`. */
 void session_leave(struct session *session, uint64_t limit_ms);
 
 #endif

@@ -13,9 +13,10 @@ static const struct {
     unsigned colour;
 } states[] = {
     /* Problems first: this is the order of lists, too. */
-    {"failed", 31},  {"backoff", 31},  {"lost", 31},     {"unknown", 35},   {"silent", 35},
-    {"pending", 33}, {"stopping", 33}, {"starting", 33}, {"draining", 33},  {"drained", 36},
-    {"left", 36},    {"running", 32},  {"ready", 32},    {"completed", 36}, {"stopped", 36},
+    {"failed", 31},   {"backoff", 31}, {"lost", 31},      {"unknown", 35},
+    {"silent", 35},   {"pending", 33}, {"stopping", 33},  {"starting", 33},
+    {"draining", 33}, {"leaving", 33}, {"drained", 36},   {"left", 36},
+    {"running", 32},  {"ready", 32},   {"completed", 36}, {"stopped", 36},
 };
 
 unsigned state_rank(const char *state)

@@ -434,10 +434,20 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     return true;
 }
 
+/* The node gets no more children, and its own leave discovery before the agent signals them. */
+static void node_begins_to_leave(struct state *state, const char *name)
+{
+    struct node_record *next = node_copy(state_node(state, name));
+    next->leaving = true;
+    state_store_node(state, next, "state");
+    node_settle_children(state, name, false);
+}
+
 static void node_leaves(struct state *state, const char *name)
 {
     struct node_record *next = node_copy(state_node(state, name));
     next->state = BROOD__NODE_STATE__NODE_LEFT; /* an operator's drain stays in force */
+    next->leaving = false;
     node_set_reason(next, "its agent was stopped");
     state_store_node(state, next, "state");
     rebalance_on_leave(state);
@@ -454,6 +464,10 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
         /* An overtaken report: the agent has repeated its content in a later one. */
         if (command->report->sequence <= slot->report_sequence) return;
         slot->report_sequence = command->report->sequence;
+    }
+    if (command->report->shutting_down && !state_node(state, command->node)->leaving) {
+        node_begins_to_leave(state, command->node);
+        result->changed = true;
     }
     for (size_t i = 0; i < command->report->n_children; i++)
         if (apply_status(state, command->node, command->report->children[i]))

@@ -36,6 +36,12 @@ void child_settle(const struct state *state, struct child_record *next)
         if (next->unkillable) shared_string_set(&next->reason, next->reported_reason);
         return;
     }
+    if (node->leaving) {
+        g_autofree char *reason = g_strdup_printf("its node '%s' is shutting down", node->name);
+        next->state = BROOD__CHILD_STATE__STOPPING;
+        shared_string_set(&next->reason, next->unkillable ? next->reported_reason : reason);
+        return;
+    }
     next->state = next->reported_state;
     shared_string_set(&next->reason, next->reported_reason);
     if (next->prefetch != NULL) {

@@ -196,6 +196,34 @@ static void stop_newer_children(struct state *state, const char *node)
     }
 }
 
+/* The last report may be old. A child without a process must not be `running` until the next. */
+static void note_dead_children(struct state *state, const char *node,
+                               const Brood__AgentRegistration *registration)
+{
+    if (registration->past == NULL) return;
+    g_autoptr(GHashTable) alive = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < registration->n_children; i++)
+        if (is_adopted(state, node, registration->children[i]))
+            g_hash_table_add(alive, registration->children[i]->name);
+    for (size_t i = 0; i < registration->past->n_idle; i++)
+        if (is_adopted(state, node, registration->past->idle[i]))
+            g_hash_table_remove(alive, registration->past->idle[i]->name);
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        if (child->reported_state != BROOD__CHILD_STATE__RUNNING ||
+            g_hash_table_contains(alive, child->name))
+            continue;
+        struct child_record *next = child_copy(child);
+        next->reported_state = BROOD__CHILD_STATE__STOPPING;
+        shared_string_set(&next->reported_reason, "its process has ended");
+        next->ready = false;
+        next->pid = 0;
+        child_settle(state, next);
+        state_store_child(state, next, "state");
+    }
+}
+
 void apply_register_node(struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
@@ -223,6 +251,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (joins && !flapping) string_set(&next->aside_reason, NULL);
     node_copy_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
+    next->leaving = command->registration->shutting_down;
     node_set_reason(next, "");
     if (distrusted) reject_claims(state, old, next);
     note_unkillable(state, command, next);
@@ -237,6 +266,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     }
     if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
     else if (awaited) era_reconcile_children(state, command->name, command->registration);
+    note_dead_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
     node_settle_children(state, command->name, false);

@@ -302,6 +302,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     message.reason = node->reason;
     MESSAGE_SET(&message, eligible, node->eligible);
     MESSAGE_SET(&message, draining, node->draining);
+    if (node->leaving) MESSAGE_SET(&message, leaving, true);
     MESSAGE_SET(&message, session, node->session);
     MESSAGE_SET(&message, create_index, node->create_index);
     MESSAGE_SET(&message, modify_index, node->modify_index);

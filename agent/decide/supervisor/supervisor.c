@@ -123,6 +123,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_HANDOFF_DELIVERED:
         return supervisor_step_handoff_delivered(supervisor, event, error);
     case EVENT_LEASE: step_lease(supervisor, &event->lease); return true;
+    case EVENT_PREPARE_LEAVE: supervisor->leaving = true; return true;
     case EVENT_LEAVE: supervisor_step_leave(supervisor, event->limit_ms); return true;
     case EVENT_TIMER: step_timer(supervisor); return true;
     }

@@ -37,7 +37,8 @@ enum supervisor_event_kind {
     EVENT_CONFLICT_RESPONSE, /* `response` to EFFECT_CONFLICT_REQUEST */
     EVENT_HANDOFF_DELIVERED, /* `handoff_state_index` was delivered, unless `error_text` */
     EVENT_LEASE,             /* `lease` */
-    EVENT_LEAVE,             /* stop all children, within `limit_ms` at most */
+    EVENT_PREPARE_LEAVE,     /* start nothing any more */
+    EVENT_LEAVE,             /* stop all children, also later ones, within `limit_ms` at most */
     EVENT_TIMER,             /* the deadline has come */
 };
 

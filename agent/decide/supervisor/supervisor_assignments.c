@@ -93,13 +93,27 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
     return true;
 }
 
+/* Turns the assignment into an order to stop within the time limit of the leave. */
+static void override_for_leave(const struct supervisor *supervisor, Brood__Assignment *assignment)
+{
+    MESSAGE_SET(assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
+    int64_t limit_ms = assignment_stop_ms(assignment);
+    if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms)
+        MESSAGE_SET(assignment, stop_within_ms, supervisor->leave_limit_ms);
+}
+
 bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
                           GError **error)
 {
     if (!check_assignment(assignment, error)) return false;
     const char *name = assignment->spec->name;
-    if (!supervisor->listed || supervisor->leaving)
-        return supervisor_stale(error, name, "not a time for new assignments");
+    if (!supervisor->listed) return supervisor_stale(error, name, "not a time for new assignments");
+    /* One that was made just before the leave is reported as ended, so that it moves at once. */
+    Brood__Assignment overridden = *assignment;
+    if (supervisor->stops_all) {
+        override_for_leave(supervisor, &overridden);
+        assignment = &overridden;
+    }
     struct child *child = g_tree_lookup(supervisor->children, name);
     if (child == NULL) {
         begin_epoch(supervisor, supervisor_add_child(supervisor, name), assignment);
@@ -166,24 +180,17 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
     (void)key;
     if (child_state_is_final(child->state)) return FALSE;
     if (child->state == CHILD_DISOWNED) {
-        g_clear_pointer(&child->next, message_free);
+        if (child->next != NULL) override_for_leave(supervisor, child->next);
         return FALSE;
     }
-    Brood__Assignment *assignment = child->assignment;
-    assignment->has_want = TRUE;
-    assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
-    int64_t limit_ms = assignment_stop_ms(assignment);
-    if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms) {
-        assignment->has_stop_within_ms = TRUE;
-        assignment->stop_within_ms = supervisor->leave_limit_ms;
-    }
+    override_for_leave(supervisor, child->assignment);
     supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
     return FALSE;
 }
 
 void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms)
 {
-    supervisor->leaving = true;
+    supervisor->leaving = supervisor->stops_all = true;
     supervisor->leave_limit_ms = limit_ms;
     supervisor->leave_end_ms = supervisor->now_ms + (uint64_t)limit_ms;
     g_tree_foreach(supervisor->children, leave_one, supervisor);

@@ -469,6 +469,8 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
     if (child->state == CHILD_ENDING && child->unkillable) {
+        show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+        child->status->ready = FALSE;
         show_unkillable(child);
         return;
     }

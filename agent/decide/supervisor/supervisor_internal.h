@@ -23,8 +23,9 @@ struct supervisor {
     GPtrArray *gone;          /* freed at the next step: effects may still name them */
     struct lease lease;
     size_t alive;
-    bool listed; /* the warden has listed its processes; nothing starts before that */
-    bool leaving;
+    bool listed;              /* the warden has listed its processes; nothing starts before that */
+    bool leaving;             /* nothing starts any more */
+    bool stops_all;           /* the leave has gone on to stop the children */
     int64_t leave_limit_ms;   /* how long a child may take to stop then */
     uint64_t leave_end_ms;    /* no extension goes beyond this */
     uint64_t now_ms, wall_ms; /* of the step under way */

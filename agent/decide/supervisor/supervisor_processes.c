@@ -61,8 +61,9 @@ static bool step_extend(struct supervisor *supervisor, struct child *child,
 {
     enum child_state state = child->state;
     bool stops = state == CHILD_STOPPING || state == CHILD_UNHEALTHY || state == CHILD_ENDING;
-    int64_t left_ms =
-        supervisor->leaving ? (int64_t)(supervisor->leave_end_ms - supervisor->now_ms) : INT64_MAX;
+    int64_t left_ms = supervisor->stops_all
+                          ? (int64_t)(supervisor->leave_end_ms - supervisor->now_ms)
+                          : INT64_MAX;
     if (!stops || assignment_limits_stop(child->assignment) || left_ms <= 0)
         return supervisor_stale(error, event->name, "has no more time to stop");
     supervisor_add_effect(supervisor, child, EFFECT_EXTEND)->kill_after_ms =

@@ -438,6 +438,43 @@ START_TEST(a_clean_leave_frees_all)
 }
 END_TEST
 
+static void announce_leave(const char *child)
+{
+    Brood__Command *command = report(state, child, BROOD__CHILD_STATE__RUNNING, false);
+    command->report->report->has_shutting_down = command->report->report->shutting_down = true;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
+START_TEST(a_leaving_node_gets_no_children_and_releases_each_as_it_ends)
+{
+    run_child(state, "web", "n1");
+    run_child(state, "slow", "n1");
+    announce_leave("web");
+    ck_assert_str_eq(state_node_state_name(state, state_node(state, "n1")), "leaving");
+    ck_state("web", STOPPING);
+    ck_state("slow", STOPPING);
+    ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__STOPPED, true)),
+                     FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
+    ck_state("web", PENDING);
+    ck_state("slow", STOPPING);
+}
+END_TEST
+
+START_TEST(a_node_that_returns_from_an_unfinished_leave_has_no_dead_child_running)
+{
+    run_child(state, "web", "n1");
+    announce_leave("web");
+    const Brood__AgentRegistration *known = state_node(state, "n1")->registration;
+    Brood__Command *command = register_node("n1", known->id, known->boot_id);
+    command->register_node->registration->past = message_of(&brood__agent_past__descriptor, "{}");
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    ck_assert_str_eq(state_node_state_name(state, state_node(state, "n1")), "ready");
+    ck_state("web", STOPPING);
+    ck_assert_int_eq(state_child(state, "web")->pid, 0);
+}
+END_TEST
+
 START_TEST(a_clean_leave_starts_nothing_temporary_again)
 {
     ck_assert_int_eq(apply_code(state, register_node("n1", "n1", "boot")), FAULT_NONE);
@@ -537,6 +574,8 @@ Suite *suite_nodes(void)
     tcase_add_test(tests, a_node_that_has_registered_again_is_not_lost_for_its_old_session);
     tcase_add_test(tests, a_drain_stops_its_children_and_takes_no_new_ones);
     tcase_add_test(tests, a_clean_leave_frees_all);
+    tcase_add_test(tests, a_leaving_node_gets_no_children_and_releases_each_as_it_ends);
+    tcase_add_test(tests, a_node_that_returns_from_an_unfinished_leave_has_no_dead_child_running);
     tcase_add_test(tests, a_clean_leave_starts_nothing_temporary_again);
     tcase_add_test(tests, an_end_counts_from_an_agent_that_has_lost_count);
     tcase_add_test(tests, a_report_that_was_overtaken_is_not_taken);

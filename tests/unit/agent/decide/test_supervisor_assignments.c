@@ -355,9 +355,21 @@ START_TEST(leaving_stops_everything_within_its_limit)
     leave(s, 10000);
     expect(s, "stop a SIGTERM 10000; report a stopping; stop b SIGTERM 300; report b stopping; "
               "report c stopped ended");
-    ck_assert(!want_up(s, "d"));
+    want_up(s, "d"), expect(s, "report d stopped ended"); /* assigned just before the leave */
+    want_up(s, "a shutdown=-1"), expect_nothing(s);       /* an update takes no stop back */
     exited(s, "a", 0), ck_assert(supervisor_any_alive(s->supervisor));
     exited(s, "b", 0), ck_assert(!supervisor_any_alive(s->supervisor));
+}
+END_TEST
+
+START_TEST(nothing_starts_or_stops_while_a_leave_is_announced)
+{
+    running("a", "a"), running("b", "b");
+    step(s, &(struct supervisor_event){.kind = EVENT_PREPARE_LEAVE}), expect_nothing(s);
+    exited(s, "b", 1), want_up(s, "c"), expect(s, "report b starting; report c starting");
+    leave(s, 100);
+    expect(s, "stop a SIGTERM 100; report a stopping; report b stopped ended; "
+              "report c stopped ended");
 }
 END_TEST
 
@@ -398,6 +410,7 @@ Suite *suite_wanted(void)
     tcase_add_test(stops, a_stop_is_not_taken_back_within_an_epoch);
     tcase_add_test(stops, a_stop_of_what_is_not_known_is_told_as_done);
     tcase_add_test(stops, leaving_stops_everything_within_its_limit);
+    tcase_add_test(stops, nothing_starts_or_stops_while_a_leave_is_announced);
     suite_add_tcase(suite, stops);
     TCase *changes = tcase_create("changes");
     tcase_add_checked_fixture(changes, set_up, tear_down);
