@@ -208,6 +208,18 @@ START_TEST(what_was_asked_for_before_a_halt_is_not_started_after_the_lease)
 }
 END_TEST
 
+START_TEST(a_child_that_outlives_the_lease_is_restarted_after_it)
+{
+    struct rig *rig = rig_open();
+    rig_lease(rig, rig_now_ms() + 1, LEASE_MS);
+    rig_expect(rig, WARDEN_FENCED, NULL);
+    rig_start(
+        rig, &(struct rig_child){.name = "held", .epoch = 1, .incarnation = 2, .command = sleeper});
+    rig_expect(rig, WARDEN_STARTED, "held");
+    rig_free(rig);
+}
+END_TEST
+
 /* ---- what cannot be killed, and the watchdog */
 
 static char fifo[64];
@@ -443,6 +455,7 @@ TCase *test_warden_lease(void)
     TCase *lease = open_case("lease");
     tcase_add_loop_test(lease, what_was_asked_for_before_a_halt_is_not_started_after_the_lease, 0,
                         2);
+    tcase_add_test(lease, a_child_that_outlives_the_lease_is_restarted_after_it);
     tcase_add_test(lease, the_watchdog_is_fed_until_a_clean_leave);
     tcase_add_test(lease, what_outlives_the_lease_is_told_and_starves_the_watchdog);
     tcase_add_test(lease, a_renewal_moves_the_fence);
