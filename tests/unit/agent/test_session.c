@@ -168,6 +168,12 @@ static void on_left(bool acknowledged, void *data)
     g_string_append_printf(hook_log, "left %d; ", acknowledged);
 }
 
+static void on_announced(void *data)
+{
+    (void)data;
+    g_string_append(hook_log, "announced; ");
+}
+
 static char *known_servers;
 
 static void on_servers(const char *servers, void *data)
@@ -181,9 +187,9 @@ static void on_servers(const char *servers, void *data)
 
 static void open_session(const char *servers)
 {
-    struct session_hooks hooks = {NULL,     describe,       on_registered,
-                                  on_lease, on_assignments, on_ended_known,
-                                  on_left,  on_servers,     warden_has_read};
+    struct session_hooks hooks = {
+        NULL,           describe, on_registered, on_lease,        on_assignments,
+        on_ended_known, on_left,  on_servers,    warden_has_read, on_announced};
     session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
@@ -508,9 +514,13 @@ START_TEST(a_leave_is_the_last_word)
 {
     open_session(fake_server_address(plane.server));
     UNTIL(logged("all 7"));
-    session_hold(session);
+    session_announce_leave(session, TEST_TIMEOUT_MS);
+    UNTIL(logged("announced"));
+    ck_assert_ptr_nonnull(strstr(plane.last_report, "\"shutting_down\":true"));
+    put("first", true);
+    UNTIL(logged("ended first")); /* without waiting for the others */
+    ck_assert_uint_eq(plane.leavings, 0);
     put("web", true);
-    ck_assert_uint_eq(plane.reports, 0); /* held back */
     session_leave(session, TEST_TIMEOUT_MS);
     UNTIL(logged("left 1"));
     ck_assert_uint_eq(plane.leavings, 1);
@@ -522,7 +532,6 @@ START_TEST(nothing_follows_a_leave)
 {
     open_session(fake_server_address(plane.server));
     UNTIL(logged("all 7") && lease_end_ms != 0);
-    session_hold(session);
     session_leave(session, TEST_TIMEOUT_MS);
     UNTIL(logged("left 1"));
     /* Renewals that went on would be refused now, and the node registered again. */
@@ -534,7 +543,8 @@ END_TEST
 START_TEST(an_unacknowledged_leave_ends_at_its_limit)
 {
     open_session("127.0.0.1:1");
-    session_hold(session);
+    session_announce_leave(session, 50);
+    UNTIL(logged("announced"));
     session_leave(session, 200);
     UNTIL(logged("left 0"));
 }

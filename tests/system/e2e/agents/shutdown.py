@@ -46,7 +46,7 @@ def each_child_of_a_leaving_node_moves_as_soon_as_it_has_ended(cluster):
 
 @scenario(servers=1, agents=1, restart=False, lease_ms=2000, seconds=60)
 def a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(cluster):
-    cluster.api("PATCH", "/v1/cluster", {"max_outage_ms": 0})
+    cluster.disable_witnesses()
     pids = pathlib.Path(cluster.directory, "pids")
     command = ["/bin/sh", "-c", f"echo $$ $BROOD_FENCE >>{pids}; exec sleep 1000"]
     cluster.put({"name": "held", "partition": "hold", "command": command})
