@@ -130,11 +130,14 @@ static void check_fence_grows(const struct task *task)
     } else {
         bool grows = task->epoch > history->epoch ||
                      (task->epoch == history->epoch && task->incarnation > history->incarnation);
-        /* A recovery may make the older of two overlapping epochs current again: docs/RECOVERY.md.
-         */
-        bool revived = checks.recovered_at != 0 && process_may_overlap(task->name) &&
-                       task->epoch < history->epoch && task->incarnation > 1;
-        if (!grows && !revived) {
+        /* The older of two overlapping epochs restarts on its node, with its older token. A
+         * recovery may even make it current again: docs/RECOVERY.md. */
+        if (process_may_overlap(task->name) && task->epoch < history->epoch &&
+            task->incarnation > 1) {
+            history->starts++;
+            return;
+        }
+        if (!grows) {
             world_fail("the fence of %s does not grow: %" G_GUINT64_FORMAT
                        "/%u on n%u after %" G_GUINT64_FORMAT "/%u",
                        task->name, task->epoch, task->incarnation, task->node, history->epoch,

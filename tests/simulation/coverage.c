@@ -78,7 +78,6 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_LEASE_SHORTENED] = "lease shortened",
     [COVERED_MAINTENANCE] = "grant during maintenance",
     [COVERED_CONFIRMED_DEAD] = "node confirmed dead",
-    [COVERED_FLAPPING] = "node set aside as flapping",
     [COVERED_STARTED_WITHOUT_LEASE] = "restarted without a lease",
 };
 

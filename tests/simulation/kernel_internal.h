@@ -61,6 +61,8 @@ int kernel_clone(void *kernel, int cgroup, int outcome);
 int kernel_signal(void *kernel, int pid, int number);
 void kernel_kill_soon(struct kernel *kernel, struct task *task); /* it is dead in a moment */
 void kernel_kill_cgroup(struct kernel *kernel, struct cgroup *cgroup);
+/* The lease has ended: some of the children that outlive it crash within the next seconds. */
+void kernel_crash_unfenced(struct kernel *kernel);
 void kernel_cgroup_free(void *cgroup);
 struct descriptor *kernel_descriptor(const struct kernel *kernel, int number);
 

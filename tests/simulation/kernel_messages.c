@@ -52,9 +52,12 @@ static void lease_ends(void *data)
 {
     struct kernel *kernel = data;
     if (kernel_lease_end_ms(kernel) == 0) return;
-    if (machine_boot_us(kernel->machine) / 1000 >= kernel_lease_end_ms(kernel))
-        checks_lease_ended(kernel->number);
-    else await_lease_end(kernel); /* it was extended, or its clock was slowed */
+    if (machine_boot_us(kernel->machine) / 1000 < kernel_lease_end_ms(kernel)) {
+        await_lease_end(kernel); /* it was extended, or its clock was slowed */
+        return;
+    }
+    checks_lease_ended(kernel->number);
+    kernel_crash_unfenced(kernel);
 }
 
 static void await_lease_end(struct kernel *kernel)

@@ -156,6 +156,20 @@ static void crash(void *data)
     g_free(event);
 }
 
+void kernel_crash_unfenced(struct kernel *kernel)
+{
+    for (guint i = 0; i < kernel->cgroups->len; i++) {
+        const struct cgroup *cgroup = kernel->cgroups->pdata[i];
+        const struct task *task = cgroup->tasks->len > 0 ? cgroup->tasks->pdata[0] : NULL;
+        if (task == NULL || task->fence || !task->executed ||
+            !process_crashes_without_lease(task->name))
+            continue;
+        struct task_event *event = g_new(struct task_event, 1);
+        *event = (struct task_event){kernel, kernel->boots, task->pid, 1, 0};
+        world_in(random_below(RANDOM_DISK, 3 * SECOND), NULL, crash, g_free, event);
+    }
+}
+
 void kernel_crash(struct kernel *kernel, const char *name)
 {
     for (guint i = 0; i < kernel->cgroups->len; i++) {

@@ -112,10 +112,11 @@ void lease_checks_fenced(unsigned node)
 
 /* ---- a lease is extended */
 
-static void check_grant(const struct agent_node *node, uint64_t end_ms)
+static void check_grant(const struct agent_node *node, uint64_t term, uint64_t end_ms)
 {
     const struct server *leader = servers_leader();
-    if (leader == NULL) return;
+    /* A stale leader may be the only one that still runs. */
+    if (leader == NULL || raft_node_term(leader->node) < term) return;
     uint64_t leader_ms = leases_end_ms(leader_loop_leases(leader->plane->leader),
                                        node->machine.name, session_id(node->running->session));
     if (leader_ms == 0) return; /* the node has registered again, or has left */
@@ -150,7 +151,7 @@ bool __wrap_lease_holder_apply_grant(struct lease_holder *real, const Brood__Lea
     if (grant->duration_ms > (int64_t)lease->duration_ms) coverage_count(COVERED_MAINTENANCE);
     /* A grant may leave an end in place that witnesses have set. */
     if (lease->end_ms != former_end_ms && lease->end_ms != holder->vouched_end_ms)
-        check_grant(node, lease->end_ms);
+        check_grant(node, grant->term, lease->end_ms);
     return true;
 }
 
@@ -209,14 +210,13 @@ static void note_registration(const Brood__RegisterNode *command)
         leases.last_terms_known = true;
 }
 
-static void note_node_change(const struct state *state, const Brood__NodeChange *change)
+static void note_node_change(const Brood__NodeChange *change)
 {
     unsigned number = node_named(change->name)->number;
     if (change->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD)
         coverage_count(COVERED_CONFIRMED_DEAD);
     if (change->kind != BROOD__NODE_CHANGE__KIND__LOST) return;
     coverage_count(COVERED_NODE_LOST);
-    if (node_is_flapping(state_node(state, change->name))) coverage_count(COVERED_FLAPPING);
     check_over(number, "is declared lost");
     leases.holders[number].lost = true;
 }
@@ -230,7 +230,7 @@ void lease_checks_applied(const struct state *state, const Brood__Command *comma
         if (result->registered != NULL) note_registration(command->register_node);
         break;
     case BROOD__COMMAND__KIND_NODE_CHANGE:
-        if (result->changed) note_node_change(state, command->node_change);
+        if (result->changed) note_node_change(command->node_change);
         break;
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
         if (command->put_cluster->terms == NULL) break;

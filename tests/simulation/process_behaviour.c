@@ -12,6 +12,11 @@ bool process_may_overlap(const char *name)
     return random_of(name) / 101 % 6 == 1;
 }
 
+bool process_crashes_without_lease(const char *name)
+{
+    return crashes_one_in > 0 && random_of(name) / 607 % 2 == 0;
+}
+
 struct process_behaviour process_behaviour(const char *name, uint64_t epoch, uint32_t incarnation)
 {
     char words[128];

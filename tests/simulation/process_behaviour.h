@@ -15,6 +15,8 @@ struct process_behaviour {
 struct process_behaviour process_behaviour(const char *name, uint64_t epoch, uint32_t incarnation);
 /* Is its partition policy `overlap`? Then it may live twice. */
 bool process_may_overlap(const char *name);
+/* Does it crash when the lease ends, if it is not fenced? Half of them do, if any crashes. */
+bool process_crashes_without_lease(const char *name);
 /* Every `one_in`-th start crashes after a while; 0: none does. */
 void process_behaviour_crashes(unsigned one_in);
 

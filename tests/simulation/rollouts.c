@@ -179,10 +179,12 @@ void rollouts_check(const struct state *state)
     for (size_t i = 0; i < REPLICAS; i++) {
         const struct child_record *child = state_child(state, names[i]);
         if (runs(child)) ready_for(child);
-        /* The same entry may have brought the news that it is down anyway. */
+        /* The same entry may have brought the news that it is down anyway, or that its node shuts
+         * down. */
         if (child != NULL && rollouts.generations[i] != 0 &&
             child->generation != rollouts.generations[i] &&
             child->reported_state == BROOD__CHILD_STATE__RUNNING &&
+            !(child->node != NULL && state_node(state, child->node)->leaving) &&
             strcmp(child->reason, "its spec has changed") == 0)
             check_stop(state, child);
     }
