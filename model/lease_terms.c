@@ -2,6 +2,7 @@
 #include "base/address.h"
 #include "base/message.h"
 #include "model/spec/spec.h"
+#include <glib.h>
 #include <string.h>
 
 #define KEY_TEXT_LENGTH 44 /* WITNESS_KEY_BYTES in base64 */
