@@ -9,6 +9,7 @@ const shown_elsewhere =
     new Set(['no_leader', 'nodes_lost', 'nodes_set_aside']); // alarms shown here in more detail
 const warning_titles = {
   maintenance: 'Maintenance is on',
+  long_lease: 'A failover waits for an earlier lease',
   two_servers: 'Only two servers',
   nodes_at_risk: 'An outage would stop children',
   lease_option_ignored: 'A server’s --lease-ms is ignored',

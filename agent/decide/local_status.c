@@ -45,7 +45,10 @@ static void describe_witnesses(Brood__LocalStatus *status, const struct local_st
         Brood__LocalWitness *witness = message_new(&brood__local_witness__descriptor);
         witness->name = g_strdup(lease_terms_witness(input->terms, slot)->name);
         witness->address = g_strdup(lease_terms_witness(input->terms, slot)->address);
-        MESSAGE_SET(witness, reachable, (unreachable & 1u << slot) == 0);
+        /* In an outage a witness is asked often, and its silence must show before the fence. */
+        bool is_silent = known->sent_ms > known->reached_ms + 2 * lease_overdue_ms(input->lease) &&
+                         now_ms >= input->lease->granted_ms + 2 * lease_overdue_ms(input->lease);
+        MESSAGE_SET(witness, reachable, (unreachable & 1u << slot) == 0 && !is_silent);
         if (known->reached_ms != 0)
             MESSAGE_SET(witness, since_response_ms, elapsed_ms(known->reached_ms, now_ms));
         status->witnesses[slot] = witness;

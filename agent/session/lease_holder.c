@@ -147,6 +147,11 @@ static void tick(void *data)
         next_ms = MIN(next_ms, due.at_ms);
     }
     deadline_set(&holder->timer, next_ms);
+    /* Requests without a response change the view too. */
+    if (now_ms >= lease_needs_witnesses_at_ms(&holder->lease)) {
+        struct lease_view view = view_of(holder);
+        holder->options.changed(&view, holder->options.data);
+    }
 }
 
 static void on_response(const struct witness_packet *response, void *data)

@@ -87,7 +87,8 @@ static int run_agent_status(const struct invocation *call)
         status_socket_read(data_dir != NULL ? data_dir : DATA_DIR_DEFAULT, TIMEOUT_MS, &error);
     if (text == NULL) {
         return command_fail(EXIT_FAILED,
-                            "%s; run this on the node, as the agent's user, with its --data-dir",
+                            "%s; the agent is not running or does not respond, or this is not its "
+                            "user or its --data-dir",
                             error->message);
     }
     message_autofree Brood__LocalStatus *status = (Brood__LocalStatus *)json_decode_tolerant(

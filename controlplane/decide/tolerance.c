@@ -4,6 +4,7 @@
 #include "model/lease_terms.h"
 #include <glib.h>
 
+#define SHORT_OUTAGE_MS 3600000 /* a lower max_outage_ms is worth a mention */
 #define CAUSE(name) BROOD__NODE_AT_RISK__CAUSE__##name
 
 /* ---------------------------------------------------------------- servers */
@@ -141,7 +142,7 @@ char *node_names_text(char *const *names, size_t count, size_t total)
     return g_string_free(text, FALSE);
 }
 
-static char *describe(const Brood__Tolerance *tolerance)
+static char *describe(const Brood__Tolerance *tolerance, int64_t max_outage_ms)
 {
     GString *text = g_string_new("The cluster ");
     unsigned spare = tolerance->server_failures, nodes = tolerance->nodes_at_risk;
@@ -151,6 +152,8 @@ static char *describe(const Brood__Tolerance *tolerance)
         g_string_append(text, " It has no witnesses yet.");
     } else if (tolerance->survives_outage) {
         g_string_append(text, " Children would survive an outage of the servers");
+        if (max_outage_ms < SHORT_OUTAGE_MS)
+            g_string_append_printf(text, " of less than %d s", (int)((max_outage_ms + 999) / 1000));
         g_string_append(text, tolerance->shares_machines
                                   ? ", but not a loss of quorum by failed machines: those also "
                                     "host witnesses."
@@ -204,6 +207,6 @@ Brood__Tolerance *tolerance_assess(const struct tolerance_input *input)
     find_nodes_at_risk(tolerance, input, down);
     MESSAGE_SET(tolerance, shares_machines,
                 tolerance->survives_outage && shares_machines(input, down));
-    tolerance->detail = describe(tolerance);
+    tolerance->detail = describe(tolerance, input->terms->max_outage_ms);
     return tolerance;
 }

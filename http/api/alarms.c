@@ -209,6 +209,27 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
 
 /* ------------------------------------------------------------------ warnings */
 
+/* A node that is cut off does not learn that a maintenance window has ended or the lease is
+ * shorter. */
+static void of_long_leases(const struct alarms *warnings, const struct state *state)
+{
+    const struct leases *leases = leader_loop_leases(warnings->thread->plane->leader);
+    uint64_t now_ms = clock_boot_ms();
+    uint64_t usual_ms = (uint64_t)lease_terms_duration_ms(state_lease_terms(state));
+
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        uint64_t end_ms = leases_end_ms(leases, at.node->name, at.node->session);
+        if (at.node->state != BROOD__NODE_STATE__NODE_SILENT || end_ms < now_ms + 2 * usual_ms)
+            continue;
+        raise_alarm(warnings, "long_lease",
+                    "node %s is silent, and may hold a lease of earlier settings: its children "
+                    "are not moved for %" G_GUINT64_FORMAT " s. If it is dead, run 'brood nodes "
+                    "confirm-dead %s'",
+                    at.node->name, (end_ms - now_ms) / 1000, at.node->name);
+        return;
+    }
+}
+
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Tolerance *tolerance, alarm_function *each, void *data)
 {
@@ -222,6 +243,8 @@ void warnings_each(struct http_thread *thread, const struct state *state,
                     "maintenance is on until %.19sZ: the children of a node that fails are not "
                     "moved. 'brood maintenance off' ends it",
                     until);
+    } else {
+        of_long_leases(&warnings, state);
     }
     if (state_server_count(state) == 2) {
         raise_alarm(&warnings, "two_servers",

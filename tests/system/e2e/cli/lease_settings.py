@@ -83,6 +83,7 @@ def maintenance_suspends_fence_and_failover_and_names_nodes_that_lack_it(cluster
         expect(said.strip().endswith(node), f"the node is not named: {said}")
         expect_equal(cluster.node(node)["state"], "silent", "the node after 1.5 leases")
         expect(process_alive(child["pid"]), "the child was fenced")
+        expect(f"confirm-dead {node}" in run(cluster, "status", code=1), "status has no advice")
     finally:
         if process_alive(agent):
             os.kill(agent, signal.SIGCONT)

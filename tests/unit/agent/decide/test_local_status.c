@@ -78,6 +78,17 @@ START_TEST(a_witness_that_has_never_responded_is_not_reached)
 }
 END_TEST
 
+START_TEST(a_witness_that_stops_responding_in_an_outage_is_not_reached)
+{
+    uint64_t now_ms = GRANTED_MS + 2 * lease_overdue_ms(&lease) + 1;
+    vouches_note_response(&vouches, 0, GRANTED_MS, false);
+    vouches_note_response(&vouches, 1, now_ms, true);
+    vouches.slots[0].sent_ms = vouches.slots[1].sent_ms = now_ms;
+    message_autofree Brood__LocalStatus *status = local_status_new(&input, now_ms);
+    ck_assert(!status->witnesses[0]->reachable && status->witnesses[1]->reachable);
+}
+END_TEST
+
 Suite *suite_local_status(void)
 {
     Suite *suite = suite_create("local_status");
@@ -86,6 +97,7 @@ Suite *suite_local_status(void)
     tcase_add_test(tests, a_lease_is_granted_then_extended_then_ended);
     tcase_add_test(tests, a_long_grant_during_maintenance_is_not_an_extension);
     tcase_add_test(tests, a_witness_that_has_never_responded_is_not_reached);
+    tcase_add_test(tests, a_witness_that_stops_responding_in_an_outage_is_not_reached);
     suite_add_tcase(suite, tests);
     return suite;
 }
