@@ -1,6 +1,6 @@
 #include "warden/guardian.h"
 #include "warden/kernel/cgroup.h"
-#include "warden/kernel/memory.h"
+#include "warden/kernel/memory_lock.h"
 #include "warden/loop.h"
 #include "warden/process_table.h"
 #include "warden/warden_log.h"

@@ -23,6 +23,6 @@ WARDEN_SOURCES = base/log/log_format.c base/log/trace.c libbrood/notify.c libbro
 	warden/kernel/kernel_files.c warden/kernel/kernel_files.h \
 	warden/kernel/limits.c warden/kernel/limits.h \
 	warden/kernel/members.c warden/kernel/members.h \
-	warden/kernel/memory.c warden/kernel/memory.h \
+	warden/kernel/memory_lock.c warden/kernel/memory_lock.h \
 	warden/kernel/spawn.c warden/kernel/spawn.h
 brood_warden_LDFLAGS = $(AM_LDFLAGS) $(STATIC_LDFLAGS)

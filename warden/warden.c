@@ -27,7 +27,7 @@
 #include "warden/guardian.h"
 #include "warden/kernel/cgroup.h"
 #include "warden/kernel/limits.h"
-#include "warden/kernel/memory.h"
+#include "warden/kernel/memory_lock.h"
 #include "warden/lease_clock.h"
 #include "warden/link.h"
 #include "warden/loop.h"

@@ -1,4 +1,4 @@
-#include "warden/kernel/memory.h"
+#include "warden/kernel/memory_lock.h"
 #include "warden/warden_log.h"
 #include <errno.h>
 #include <stdint.h>
