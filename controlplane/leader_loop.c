@@ -32,6 +32,7 @@ struct leader_loop {
     struct rollout_timers *rollouts;
     struct era_watch era;
     struct terms_planner terms;
+    bool witnesses_changing;        /* at the last tick */
     Brood__PutCluster *new_cluster; /* all but its id */
     uv_timer_t timer;
     bool leads;
@@ -217,9 +218,12 @@ static void hold_off(struct leader_loop *loop)
     shared_state_unlock(loop->state);
 }
 
-static void log_witnesses(const Brood__LeaseTerms *current, const Brood__LeaseTerms *terms)
+/* When a change of the witnesses has ended. */
+static void log_witnesses(struct leader_loop *loop, const Brood__LeaseTerms *terms)
 {
-    if (current->next_witnesses == NULL || terms->next_witnesses != NULL) return;
+    bool was_changing = loop->witnesses_changing;
+    loop->witnesses_changing = terms->next_witnesses != NULL;
+    if (!was_changing || loop->witnesses_changing) return;
     g_autoptr(GString) names = g_string_new(NULL);
     for (size_t i = 0; i < witness_set_size(terms->witnesses); i++)
         g_string_append_printf(names, " %s", terms->witnesses->members[i]->name);
@@ -228,12 +232,12 @@ static void log_witnesses(const Brood__LeaseTerms *current, const Brood__LeaseTe
 
 static void tick_terms(struct leader_loop *loop, const struct state *state)
 {
+    log_witnesses(loop, state_lease_terms(state));
     if (loop->terms_in_flight > 0) return;
     message_autofree Brood__LeaseTerms *terms =
         terms_planner_tick(&loop->terms, state, loop->leases, clock_boot_ms(), clock_wall_ms());
     if (terms == NULL) return;
     if (terms->request_key == NULL && (terms->request_key = random_id_new(NULL)) == NULL) return;
-    log_witnesses(state_lease_terms(state), terms);
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_new(&brood__put_cluster__descriptor);

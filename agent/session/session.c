@@ -184,11 +184,11 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     if (was_large) malloc_trim(0); /* megabytes of text have passed through */
 }
 
-/* Our server may die together with another node, whose children are reassigned after 0.8 T at the
- * earliest. To have switched by then, poll for T/2 and give up T/5 later. */
+/* Our server may die together with another node, whose children are reassigned after about T at the
+ * earliest. To have switched by then, poll for 2T/3 and give up T/5 later. */
 static uint64_t wait_ms_of(const struct session *session)
 {
-    return MIN(session->lease.lease_ms / 2, POLL_WAIT_MAX_MS);
+    return MIN(session->lease.lease_ms * 2 / 3, POLL_WAIT_MAX_MS);
 }
 
 static uint64_t slack_ms_of(const struct session *session)

@@ -207,7 +207,7 @@ static void hold_assignments(struct request *request, enum wake_reason reason)
 }
 
 /* For how long the response may gather more changes: at most a fifth of the poll's wait. The agent
- * gives up after two fifths more than that wait. */
+ * gives up after three tenths more than that wait. */
 static uint64_t hold_ms_of(struct request *request)
 {
     if (request->index == 0 || !has_only_new_children(request)) return 0;

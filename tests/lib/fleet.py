@@ -66,7 +66,7 @@ class Agent:
         self.session = response["session"]
         self.min_index = response["index"]
         self.lease = response["lease_ms"] / 1000
-        self.poll_s, self.period = self.lease / 2, self.lease / 5
+        self.poll_s, self.period = self.lease * 2 / 3, self.lease / 5
         self.granted, self.terms_version = monotonic(), 0
 
     def lease_request(self):
