@@ -132,6 +132,7 @@ static bool assist_node(const struct node_record *node, void *state)
     if (node->state == BROOD__NODE_STATE__NODE_SILENT &&
         strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
         workload_confirm_dead(node->name);
+    undrain_node(node, NULL); /* a drain may have been under way when the faults ended */
     /* Its penalties would take many minutes to decay. */
     if (node->aside_reason != NULL &&
         state_node_penalty(state, node->name, NULL, state_at_ms(state)) >= GOOD_NODE_POINTS) {
