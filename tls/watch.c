@@ -34,8 +34,9 @@ static bool read_files(struct tls_watch *watch, GError **error)
     bool new_secrets = secrets != NULL && secrets != watch->secrets;
     bool new_certificates = found != NULL && found != watch->current;
     /* The replaced ones are released after the lock. */
-    g_autoptr(GPtrArray) old_secrets = new_secrets ? watch->secrets : NULL;
-    g_autoptr(tls_credentials) old_certificates = new_certificates ? watch->current : NULL;
+    G_GNUC_UNUSED g_autoptr(GPtrArray) old_secrets = new_secrets ? watch->secrets : NULL;
+    G_GNUC_UNUSED g_autoptr(tls_credentials) old_certificates =
+        new_certificates ? watch->current : NULL;
     pthread_mutex_lock(&watch->mutex);
     if (new_secrets) watch->secrets = g_steal_pointer(&secrets);
     if (new_certificates) watch->current = g_steal_pointer(&found);

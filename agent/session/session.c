@@ -86,6 +86,7 @@ static void session_finish_leave(struct session *session)
 {
     deadline_set(&session->leave_limit, UINT64_MAX);
     request_slot_cancel(&session->registering);
+    session->id = 0;                /* nothing more is sent */
     renewer_stop(session->renewer); /* a refused renewal would register the node again */
     request_slot_cancel(&session->polling);
     request_slot_cancel(&session->reporting);

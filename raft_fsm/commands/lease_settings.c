@@ -61,8 +61,9 @@ static void set_maintenance(struct state *state, int64_t maintenance_ms)
 
 static void store_terms(struct state *state, const Brood__LeaseTerms *terms)
 {
-    message_autofree Brood__LeaseTerms *former = state->terms; /* `terms` may borrow from it */
+    Brood__LeaseTerms *former = state->terms; /* `terms` may borrow from it */
     state->terms = message_copy(&terms->base);
+    message_free(former);
 }
 
 void lease_settings_apply(struct state *state, const Brood__PutCluster *command)

@@ -1,6 +1,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/kernel_internal.h"
 
+#define KILL_BUDGET (500 * MILLISECOND)
 #define UNREAD_LEASES_MAX 48 /* about what fits into a socket */
 
 /* ---- messages to the agent */
@@ -63,6 +64,9 @@ static void lease_ends(void *data)
 static void await_lease_end(struct kernel *kernel)
 {
     moment due = machine_when_boot(kernel->machine, kernel_lease_end_ms(kernel) * 1000);
+    /* A paused warden may read a shorter lease after its end. The leader has assumed the longer one
+     * until now, and adds the kill budget from here. */
+    if (due <= world_now()) due = world_now() + KILL_BUDGET;
     if (kernel->lease_due > world_now() && kernel->lease_due <= due) return;
     kernel->lease_due = due;
     world_at(kernel->lease_due, NULL, lease_ends, NULL, kernel);

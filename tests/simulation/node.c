@@ -152,6 +152,7 @@ static void start_warden(void *data)
         world_in(CLEAR_POLL, NULL, start_warden, NULL, node);
         return;
     }
+    kernel_forget_messages(node->kernel); /* those that the former warden never read */
     process_begin(&node->warden, &node->machine, node->machine.name);
     node->core = kernel_load_warden(node->kernel);
     node->agent_starts = 0;

@@ -143,6 +143,7 @@ def children_outlive_the_certificate_of_their_server(cluster):
     # An agent checks the certificate only when it connects, as it does after a timeout.
     server.freeze()
     wait_renewer(cluster, EXTENDED, *pids)
+    expect_alive(pids, 1.2)  # GnuTLS accepts a certificate during all of its last second
     server.thaw()
     expect_alive(pids, 1.2 * lease_s(cluster) + 1)
     expect_equal({last_renewer(cluster, node) for node in pids}, {EXTENDED}, "what extends leases")
