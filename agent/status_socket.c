@@ -110,7 +110,7 @@ struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
     self->listener.data = self;
     int status = uv_pipe_open(&self->listener, fd);
     if (status == 0) {
-        fd = -1;
+        fd = -1; /* NOLINT(clang-analyzer-deadcode.DeadStores): its cleanup reads it */
         status = uv_listen((uv_stream_t *)&self->listener, CONNECTIONS_MAX, on_connection);
     }
     if (status == 0) return self;
