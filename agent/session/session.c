@@ -69,7 +69,10 @@ static uint64_t fail_over(struct request_slot *slot, const char *what,
                           const struct call_response *response)
 {
     g_autofree char *why = request_slot_describe_error(response);
-    log_failure(slot->owner, what, endpoints_current(slot->endpoints), why);
+    log_failure(slot->owner, what, response->server, why);
+    /* A grant may have selected another server meanwhile. Moving on from that one could lead back
+     * to the one that has failed, every time. */
+    if (!g_str_equal(response->server, endpoints_current(slot->endpoints))) return 0;
     return endpoints_failed(slot->endpoints);
 }
 

@@ -510,6 +510,21 @@ START_TEST(a_server_whose_response_a_report_has_overtaken_is_polled_again)
 }
 END_TEST
 
+START_TEST(a_report_that_times_out_goes_to_the_server_that_grants_the_lease)
+{
+    struct pair pair;
+    pair_open(&pair, 8);
+    pair.other->session = 10;
+    pair.initial->holds_renewals = true; /* and with them every later request */
+    open_session(pair.servers);
+    UNTIL(logged("registered") && pair.initial->first_renewal_ms != 0);
+    put("job", true);
+    UNTIL(logged("ended job"));
+    pair.initial->holds_renewals = false;
+    pair_close(&pair);
+}
+END_TEST
+
 START_TEST(a_leave_is_the_last_word)
 {
     open_session(fake_server_address(plane.server));
@@ -584,6 +599,7 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_response_that_is_older_than_the_registration_is_ignored);
     tcase_add_test(servers, a_response_that_is_older_than_a_report_is_ignored);
     tcase_add_test(servers, a_server_whose_response_a_report_has_overtaken_is_polled_again);
+    tcase_add_test(servers, a_report_that_times_out_goes_to_the_server_that_grants_the_lease);
     tcase_add_test(servers, a_leave_is_the_last_word);
     tcase_add_test(servers, nothing_follows_a_leave);
     tcase_add_test(servers, an_unacknowledged_leave_ends_at_its_limit);
