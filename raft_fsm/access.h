@@ -4,11 +4,14 @@
 #ifndef BROOD_RAFT_FSM_ACCESS_H
 #define BROOD_RAFT_FSM_ACCESS_H
 
+#include "raft_fsm/services/services.h"
 #include "raft_fsm/tokens.h"
 
 bool access_child(const Brood__Token *token, Brood__Rule__Right right,
                   const struct child_record *child, struct fault *fault);
-/* The child or registered name. One that does not exist passes: names are no secret. */
+bool access_service(const Brood__Token *token, Brood__Rule__Right right,
+                    const struct service_record *service, struct fault *fault);
+/* The service, child or registered name. One that does not exist passes: names are no secret. */
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                  const char *name, struct fault *fault);
 bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
@@ -16,7 +19,7 @@ bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, cons
 /* The group itself, or else each of its members. */
 bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                   const char *group, struct fault *fault);
-/* Each child that it changes. One that does not exist passes. */
+/* Each service and child that it changes. One that does not exist passes. */
 bool access_deployment(const struct state *state, const Brood__Token *token,
                        Brood__Rule__Right right, uint64_t number, struct fault *fault);
 bool access_event(const struct state *state, const Brood__Token *token, const struct event *event);

@@ -16,12 +16,13 @@
 #include <stdint.h>
 
 /* A spec as it is stored: packed, with the few facts that decisions need often. Shared by all
- * records of one generation. */
+ * records of one generation, and by all replicas of one revision. */
 struct spec {
     gatomicrefcount references;
     uint32_t size;    /* of `packed` */
-    char *supervisor; /* behind `packed`, like the next */
+    char *supervisor; /* behind `packed`, like the next two */
     char *owner;      /* or NULL */
+    char *service;    /* whose template it is, or NULL */
     Brood__RestartPolicy restart;
     Brood__PartitionPolicy partition;
     int64_t retain_ms;
@@ -39,7 +40,8 @@ struct spec {
 };
 struct spec *spec_ref(const struct spec *spec);
 void spec_unref(struct spec *spec);
-/* Unpacks the message. For message_free. */
+/* Unpacks the message. For message_free. The name in it may not be its child's: see
+ * child_unpack_spec. */
 Brood__ChildSpec *spec_unpack(const struct spec *spec);
 /* The same in an arena (model/arena.h), which then owns it. */
 Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator);
@@ -52,12 +54,14 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 struct handoff_state;
 const char *handoff_state_text(const struct handoff_state *handoff);
 
-/* Where a child's spec comes from. */
+/* Where the spec of a child or service comes from. */
 struct lineage {
     struct history *history; /* its earlier generations (history.h), or NULL */
     uint64_t at_ms;          /* when this generation was made */
     uint64_t deployment;     /* by which; 0: by none */
-    uint32_t unproven;       /* the newest generations, so many, have not passed a deployment */
+    uint32_t returns_to;     /* the earlier generation, if a rollback made it; else 0 */
+    uint32_t revision : 31;  /* of a replica: the revision of its service that it has */
+    bool ran_well : 1;       /* see workload.h; never set for a replica */
 };
 
 /* A node is fetching the artifacts of a child's newest generation. Owned by the child's record. */
@@ -132,6 +136,16 @@ uint32_t child_restarts(const struct child_record *child);
 bool child_is_unplaced(const struct child_record *child);
 /* The spec that its node is to run: the outgoing one during a prefetch. Borrowed. */
 struct spec *child_assigned_spec(const struct child_record *child);
+/* Unpacks `spec`, which is or was the child's, with the child's own name in it. A replica or a
+ * surge replica shares a spec that has another name. With a NULL `arena`, for message_free. */
+Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const struct spec *spec,
+                                    ProtobufCAllocator *arena);
+/* Is it ready, and not about to be stopped? Accepts NULL. */
+bool child_serves(const struct child_record *child);
+/* The same, and with its newest spec. */
+bool child_is_up(const struct child_record *child);
+/* Should it serve, and does not? A job never should. */
+bool child_is_missed(const struct child_record *child);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
 bool child_has_tried(const struct child_record *child, const char *node);
 /* The older epoch that may live on that node; 0: none. */
@@ -229,7 +243,7 @@ typedef bool (*name_visitor)(const struct name_record *record, uint64_t refreshe
 void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit,
                           void *data);
 
-/* Sets a not-found fault, with a hint if the name is a node's or the stem of NAME-0, NAME-1 …
+/* Sets a not-found fault, with a hint if the name is a node's or a service's.
  * Returns false, like fault_set. */
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault);

@@ -1,13 +1,19 @@
-/* deployments.h — what each apply does to its children, and how far it has come. Pure.
+/* deployments.h — what an apply, a rollback or a request to a service changes, and how far it has
+ * come. docs/rollouts.md has the rules. Pure.
+ *
+ * A deployment has a *change* for each service or child that it concerns, which says what should
+ * run there and what ran before. Its *steps*, one for each child that has to change or to be
+ * watched, are derived from the changes, and derived again when one is amended or reversed.
  *
  * A deployment's number is the revision that made it. It is *active* while it is running or paused;
- * a name has a step in at most one active deployment. docs/rollouts.md has the rules. */
+ * a name has a change, or a step, in at most one active deployment. */
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_DEPLOYMENTS_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_DEPLOYMENTS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/services/services.h"
 
 #define DEPLOYMENT(state) BROOD__DEPLOYMENT__STATE__##state
+#define DEPLOYMENT_KIND(kind) BROOD__DEPLOYMENT__KIND__##kind
 #define STEP(state) BROOD__DEPLOYMENT_STEP__STATE__##state
 #define STEP_ACTION(action) BROOD__DEPLOYMENT_STEP__ACTION__##action
 
@@ -20,41 +26,65 @@ enum __attribute__((packed)) surge {
 
 /* One child of a deployment. */
 struct step {
+    struct change *change;
+    char *name;
+    uint64_t generation;  /* the child's, once it has been given the target */
+    uint64_t since_index; /* when it entered its state */
+    uint32_t failures;    /* of processes that run the target */
+    uint8_t action;       /* Brood__DeploymentStep__Action */
+    uint8_t state;        /* Brood__DeploymentStep__State */
+    enum surge surge;
+    bool disrupts : 1;     /* it can take the child out of service */
+    bool trusted : 1;      /* it cannot, and the previous spec ran well: it passes unwatched */
+    bool was_stranded : 1; /* no node fitted the child even before it began */
+    bool touched : 1;      /* its child has changed in the command under way */
+};
+
+/* One service of a deployment, or one child that is no replica. */
+struct change {
     struct deployment *deployment;
     char *name;
-    struct spec *target;  /* NULL: the child is deleted */
-    struct spec *before;  /* what a rollback returns to; NULL: there was no such child */
-    uint64_t generation;  /* the child's, once it has been given `target` */
-    uint64_t since_index; /* when it entered its state */
-    Brood__DeploymentStep__Action action;
-    Brood__DeploymentStep__State state;
-    uint32_t failures; /* of processes that run `target` */
-    uint16_t rule;     /* its position in the rules, plus 1; 0: it has none */
-    enum surge surge;
-    bool disrupts : 1; /* the change can take the child out of service */
-    bool touched : 1;  /* its child has changed in the command under way */
+    struct spec *target; /* NULL: it is removed */
+    struct spec *before; /* what a rollback returns to; NULL: there was nothing of this name */
+    Brood__EntryRule *rule;             /* for `after`, `start_first` and `job`; or NULL */
+    Brood__UpdatePolicy *update_before; /* of a service that it removes; or NULL */
+    int32_t count, count_before;        /* where `target` or `before` is a template */
+    uint64_t revision_before;           /* the generation that `before` was */
+    uint64_t returns_to;                /* not 0: `target` is a return to this generation */
+    size_t first_step, step_count;      /* its part of the deployment's steps */
+    bool adopts;          /* other children that have its replicas' names become replicas */
+    bool was_stopped;     /* a rollback that creates it again leaves it stopped */
+    bool has_no_fallback; /* it has failed with the very spec that a rollback returns to */
 };
 
 /* Unlike other records it is changed in place, unless a snapshot shares it. */
 struct deployment {
     gatomicrefcount references;
     Brood__Deployment *head; /* without done, total and children */
-    size_t step_count, rule_count;
+    size_t change_count, step_count;
+    struct change *changes;
     struct step *steps;
-    GStringChunk *names;                /* of the steps */
+    GStringChunk *names;                /* of the changes and steps */
     size_t by_state[STEP(SKIPPED) + 1]; /* how many steps are in each state */
     size_t touched_first, touched_end;  /* no step outside of these positions is touched */
-    Brood__RolloutRule **rules;
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
-    uint64_t digest;                          /* of its manifest */
-    uint64_t progress_index;                  /* from when its deadline counts */
+    char **order; /* the manifest's children, if their order matters to a supervisor; or NULL */
+    uint64_t digest;         /* of its manifest */
+    uint64_t progress_index; /* from when its deadline counts */
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
-    bool gradual; /* the manifest has `update`, `after` or `start_first` */
+    bool gradual; /* all but an apply without `update`, `after` or `start_first`, and its rollback */
     bool changed; /* visibly, in the command under way */
 };
 
+/* What the step gives to its child; NULL if it deletes it. Borrowed. */
+struct spec *step_target(const struct step *step);
+/* The name of its child's service, or NULL. Borrowed. */
+const char *step_service(const struct step *step);
+/* How much longer than deadline_ms the deployment may go without progress at present, because
+ * processes of earlier specs are using their time to stop. Cost: O(steps). */
+uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment);
 bool deployment_is_active(const struct deployment *deployment);
 /* Is it a rollback, of itself or of another one? */
 bool deployment_is_rollback(const struct deployment *deployment);
@@ -79,6 +109,8 @@ typedef bool (*deployment_visitor)(const struct deployment *deployment, void *da
 void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
                            void *data);
 void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data);
+/* The change of an active deployment for this service or child; NULL if there is none. */
+const struct change *state_change(const struct state *state, const char *name);
 /* The step of an active deployment for this child or surge replica; NULL if there is none. */
 const struct step *state_step(const struct state *state, const char *name);
 

@@ -1,10 +1,11 @@
-/* history.h — the earlier generations of a child's spec: at most LIMIT_GENERATIONS, in at most
- * LIMIT_HISTORY_BYTES. They go with the child. Pure; any thread. */
+/* history.h — the earlier generations of a child's spec, or revisions of a service's template: at
+ * most LIMIT_GENERATIONS, in at most LIMIT_HISTORY_BYTES. The one that a rollback would return to
+ * is kept beyond both limits. A replica has no history of its own. Pure; any thread. */
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_HISTORY_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_HISTORY_H
 
 #include "model/spec/artifact.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/services/services.h"
 
 /* A blob that a history names, and its newest generation that does. */
 struct history_blob {
@@ -24,18 +25,28 @@ struct history {
 struct history *history_new(const uint8_t *packed, size_t size);
 struct history *history_ref(struct history *history);
 void history_unref(struct history *history);
-/* The history that `child` has once `next` is its spec. */
-struct history *history_extend(const struct child_record *child, const struct spec *next);
-/* Fills `blobs` of a history that history_new has made for this child. */
-void history_find_blobs(const struct child_record *child);
 
 struct generation {
     uint64_t number;
-    uint64_t at_ms, deployment; /* as in struct lineage */
     struct spec *spec;
+    struct lineage lineage; /* of an earlier generation without `history` */
 };
-/* struct generation: the current one, then those that are kept, newest first. The caller unrefs the
- * array, which owns the specs. */
-GArray *child_generations(const struct child_record *child);
+/* The newest generation of each; it borrows from the record. */
+struct generation child_generation(const struct child_record *child);
+struct generation service_generation(const struct service_record *service);
+
+/* The history that follows `newest` once `next` has taken its place. A new reference, or NULL. */
+struct history *history_extend(const struct generation *newest, const struct spec *next);
+/* Fills `blobs` of a history that history_new has made. */
+void history_find_blobs(const struct generation *newest);
+
+/* struct generation: `newest`, then those that are kept, newest first. Their numbers may have a
+ * gap before the last. The caller unrefs the array, which owns the specs. */
+GArray *history_list(const struct generation *newest);
+/* The generation of that number in such a list, or NULL. Borrowed. */
+const struct generation *history_find(const GArray *list, uint64_t number);
+/* The newest one in the list that ran well and has not been rolled back, or NULL. With `unlike`,
+ * also skips those that differ from that spec only in secrets. Borrowed. */
+const struct generation *history_last_good(const GArray *list, const struct spec *unlike);
 
 #endif
