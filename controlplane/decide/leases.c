@@ -11,6 +11,7 @@ struct lease {
     uint64_t session, granted_ms;
     uint64_t heard_ms;        /* the last renewal that this leader saw, or 0 */
     uint64_t duration_ms;     /* from granted_ms */
+    uint64_t silent_after_ms; /* likewise, by the terms that the node holds */
     uint64_t outage_from_ms;  /* as granted_ms, but not moved by a pause of this process */
     uint64_t applied_version; /* of the terms, as the node has reported it; 0: none */
     uint32_t unreachable;     /* slots of that version */
@@ -113,10 +114,14 @@ static struct lease *find(const struct leases *leases, const char *node)
 }
 
 /* Before the node can have begun to stop its children, so that none is shown as running then. */
-static uint64_t silence_ms(const struct leases *leases, const struct lease *lease)
+static uint64_t silent_after_ms(const Brood__LeaseTerms *terms)
 {
-    return lease->granted_ms +
-           (uint64_t)(lease_terms_duration_ms(leases->terms) - leases->terms->lease_ms / 2);
+    return (uint64_t)(lease_terms_duration_ms(terms) - terms->lease_ms / 2);
+}
+
+static uint64_t silence_ms(const struct lease *lease)
+{
+    return lease->granted_ms + lease->silent_after_ms;
 }
 
 static bool is_acknowledged(const struct leases *leases, const struct lease *lease)
@@ -138,6 +143,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     if (lease == NULL) {
         lease = g_new0(struct lease, 1);
         lease->node = g_strdup(node);
+        lease->silent_after_ms = UINT64_MAX;
         g_ptr_array_add(leases->items, lease);
         g_hash_table_insert(leases->by_node, lease->node, lease);
     }
@@ -148,8 +154,10 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     lease->session = session;
     lease->over = lease->assumed = false;
     lease->outage_from_ms = now_ms;
+    /* The grant may be lost, so a longer lease counts only once the node has the terms. */
+    lease->silent_after_ms = MIN(lease->silent_after_ms, silent_after_ms(leases->terms));
     restart(lease, now_ms, duration_ms);
-    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
+    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
     return lease;
 }
 
@@ -207,6 +215,7 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
     note_renewal(lease, renewal, term, now_ms);
     bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
+    if (has_terms) lease->silent_after_ms = silent_after_ms(terms);
     if (has_terms && renewal->terms_applied) {
         lease->applied_version = terms->version;
         lease->unreachable = renewal->unreachable;
@@ -281,9 +290,9 @@ uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t s
     return lease != NULL && lease->session == session ? end_ms(leases, lease) : 0;
 }
 
-static bool is_silent(const struct leases *leases, const struct lease *lease, uint64_t now_ms)
+static bool is_silent(const struct lease *lease, uint64_t now_ms)
 {
-    return now_ms >= silence_ms(leases, lease);
+    return now_ms >= silence_ms(lease);
 }
 
 /* Whether the witnesses of the set that begins at `first_slot` prove that the lease had a gap. */
@@ -328,7 +337,7 @@ static enum lease_state state_of(const struct leases *leases, const struct lease
     if (lease->over) return LEASE_OVER;
     if (now_ms >= end_ms(leases, lease))
         return may_be_vouched(leases, lease, now_ms) ? LEASE_UNCONFIRMED : LEASE_OVER;
-    return is_silent(leases, lease, now_ms) ? LEASE_SILENT : LEASE_RUNS;
+    return is_silent(lease, now_ms) ? LEASE_SILENT : LEASE_RUNS;
 }
 
 bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,
@@ -368,7 +377,7 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
 {
     const struct lease *lease = find(leases, node);
     if (lease == NULL || lease->session != session) return false;
-    if (lease->heard_ms == 0) return !is_silent(leases, lease, now_ms);
+    if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
     return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;
 }
 
@@ -392,7 +401,7 @@ void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, vo
         struct lease *lease = g_ptr_array_index(leases->items, i);
         enum lease_state state = state_of(leases, lease, now_ms);
         lease->over = state == LEASE_OVER;
-        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
+        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
         visit(lease->node, lease->session, state, data);
     }
 }

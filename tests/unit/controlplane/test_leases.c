@@ -218,6 +218,21 @@ START_TEST(a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms)
 }
 END_TEST
 
+START_TEST(a_node_turns_silent_by_the_terms_that_it_holds)
+{
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renew(renewal);
+    store(terms_new(_i == 0 ? 2000 : 300000, NULL, NULL));
+    if (_i == 2) renew(renewal); /* the grant with the longer lease is lost */
+    for (; now_ms <= START_MS + 5000; tick("", 0))
+        ck_assert_int_eq(look(), now_ms < START_MS + 5000 ? LEASE_RUNS : LEASE_SILENT);
+    renew(renewal_of('x', 0));
+    for (uint64_t until_ms = now_ms + 6000; now_ms < until_ms;)
+        tick("", 0);
+    ck_assert_int_eq(look(), _i == 0 ? LEASE_OVER : LEASE_RUNS);
+}
+END_TEST
+
 START_TEST(a_new_leader_assumes_the_longest_lease_that_a_node_may_hold)
 {
     Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
@@ -470,6 +485,7 @@ int main(void)
     tcase_add_loop_test(tests, a_grant_carries_the_terms_unless_the_node_has_them, 0, 2);
     tcase_add_test(tests, the_first_grants_of_a_cluster_follow_its_settings);
     tcase_add_test(tests, a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms);
+    tcase_add_loop_test(tests, a_node_turns_silent_by_the_terms_that_it_holds, 0, 3);
     tcase_add_test(tests, a_new_leader_assumes_the_longest_lease_that_a_node_may_hold);
     tcase_add_test(tests, a_grant_covers_the_rest_of_the_maintenance_window);
     tcase_add_loop_test(tests, a_lease_is_over_only_when_enough_witnesses_have_not_vouched, 0,
