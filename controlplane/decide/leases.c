@@ -221,9 +221,10 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
         lease->unreachable = renewal->unreachable;
         if (lease_terms_have_quorum(terms, renewal->unreachable)) lease->isolated_ms = 0;
         else if (lease->isolated_ms == 0) lease->isolated_ms = now_ms;
-        /* New terms replace the node's lease, so it holds no longer one. During maintenance it may,
-         * from a leader with another time of day. */
-        if (terms->maintenance_ms == 0) lease->duration_ms = duration_ms;
+        /* New terms replace the node's lease, so it holds none that is longer than they allow. That
+         * is the whole of a maintenance window, since another leader's time of day may differ. */
+        uint64_t allowed_ms = (uint64_t)(lease_terms_duration_ms(terms) + terms->maintenance_ms);
+        lease->duration_ms = MIN(lease->duration_ms, allowed_ms);
     }
 
     Brood__LeaseGrant *grant = message_new(&brood__lease_grant__descriptor);

@@ -269,6 +269,20 @@ START_TEST(a_grant_covers_the_rest_of_the_maintenance_window)
 }
 END_TEST
 
+START_TEST(a_shorter_maintenance_window_replaces_a_longer_one)
+{
+    for (int64_t window_ms = 5000000; window_ms >= 50000; window_ms /= 100) {
+        Brood__LeaseTerms *terms = terms_new(10000, NULL, NULL);
+        MESSAGE_SET(terms, maintenance_ms, window_ms);
+        MESSAGE_SET(terms, maintenance_until, now_ms + (uint64_t)window_ms);
+        lease_terms_raise_longest(terms);
+        store(terms);
+        renew(renewal_of('x', 0));
+    }
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + 51000 + OVER_MS);
+}
+END_TEST
+
 /* ---------------------------------------------------------------- witnesses */
 
 static const struct {
@@ -488,6 +502,7 @@ int main(void)
     tcase_add_loop_test(tests, a_node_turns_silent_by_the_terms_that_it_holds, 0, 3);
     tcase_add_test(tests, a_new_leader_assumes_the_longest_lease_that_a_node_may_hold);
     tcase_add_test(tests, a_grant_covers_the_rest_of_the_maintenance_window);
+    tcase_add_test(tests, a_shorter_maintenance_window_replaces_a_longer_one);
     tcase_add_loop_test(tests, a_lease_is_over_only_when_enough_witnesses_have_not_vouched, 0,
                         G_N_ELEMENTS(quorums));
     tcase_add_loop_test(tests, a_witness_that_has_vouched_counts_a_whole_lease_later, 0, 2);
