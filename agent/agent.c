@@ -473,7 +473,10 @@ static void keep_lease(struct agent *agent)
     g_autoptr(GError) error = NULL;
     struct warden_lease lease =
         agent->ready ? session_lease_view(agent->session).message : agent->inherited_lease;
-    if (lease.end_ms > clock_boot_ms() && !store_save_lease(agent->store, &lease, &error))
+    /* A node without a warden may be confirmed dead, so a long lease of a maintenance window must
+     * not wait for a late successor. */
+    uint64_t now_ms = clock_boot_ms(), expires_ms = MIN(lease.end_ms, now_ms + lease.lease_ms);
+    if (expires_ms > now_ms && !store_save_lease(agent->store, &lease, expires_ms, &error))
         g_warning("%s", error->message);
 }
 

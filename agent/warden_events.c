@@ -24,11 +24,9 @@ static void on_hello(const struct warden_hello *message, void *data)
     agent->weak = message->weak != 0;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
     child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup);
-    /* A new warden has no lease. Give it the one that was saved when the previous warden died,
-     * unless that has ended: the node may have been down and confirmed dead since. */
+    /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
-    if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0 ||
-        lease->end_ms <= clock_boot_ms())
+    if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)
         *lease = message->lease;
     else if (!warden_link_lease(agent->link, lease, &error)) g_warning("lease: %s", error->message);
     uint64_t end_ms = lease->end_ms;

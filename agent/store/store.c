@@ -3,6 +3,7 @@
 #include "agent/session/waits.h"
 #include "agent/store/record_file.h"
 #include "agent/store/secret_files.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/files/small_file.h"
@@ -253,10 +254,12 @@ static bool save_text(struct store *store, const char *name, const char *text, G
     return submit(store, (struct write){WRITE_FILE, path, text, .size = strlen(text)}, error);
 }
 
-bool store_save_lease(struct store *store, const struct warden_lease *lease, GError **error)
+bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
+                      GError **error)
 {
     g_autofree char *bytes = g_base64_encode((const guchar *)lease, sizeof *lease);
-    g_autofree char *text = g_strdup_printf("%s %s\n", store->identity.boot_id, bytes);
+    g_autofree char *text =
+        g_strdup_printf("%s %" PRIu64 " %s\n", store->identity.boot_id, expires_ms, bytes);
     return save_text(store, "lease", text, error);
 }
 
@@ -311,8 +314,10 @@ bool store_take_lease(struct store *store, struct warden_lease *lease)
     g_autofree char *text = small_file_read(path, NULL);
     g_autofree char *boot = g_strconcat(store->identity.boot_id, " ", NULL);
     if (text == NULL || unlink(path) != 0 || !g_str_has_prefix(text, boot)) return false;
+    char *rest = NULL;
+    if (g_ascii_strtoull(text + strlen(boot), &rest, 10) <= clock_boot_ms()) return false;
     gsize size = 0;
-    g_autofree guchar *bytes = g_base64_decode(text + strlen(boot), &size);
+    g_autofree guchar *bytes = g_base64_decode(rest, &size);
     if (size != sizeof *lease) return false;
     memcpy(lease, bytes, size);
     return true;

@@ -46,10 +46,12 @@ bool store_note_end(struct store *store, const Brood__ChildStatus *status, GErro
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error);
 
-/* The lease, for a successor whose warden does not know it: after a warden's death. */
-bool store_save_lease(struct store *store, const struct warden_lease *lease, GError **error);
+/* The lease, for a successor whose warden does not know it: after a warden's death. It can be taken
+ * until `expires_ms` (CLOCK_BOOTTIME). */
+bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
+                      GError **error);
 /* Reads it and removes it, because it may be shortened later. Returns false if there is none, it is
- * of another boot, or it cannot be removed. Works in the calling thread. */
+ * of another boot, it has expired, or it cannot be removed. Works in the calling thread. */
 bool store_take_lease(struct store *store, struct warden_lease *lease);
 
 /* The cluster's latest servers, "host:port,host:port", since those on the command line, `given`,

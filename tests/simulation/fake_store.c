@@ -1,6 +1,7 @@
 /* fake_store.c — agent/store/store.h over a simulated disk. */
 #include "agent/decide/formats/end_mark.h"
 #include "agent/store/store.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "model/limits.h"
 #include "tests/simulation/node.h"
@@ -138,11 +139,12 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
     return true;
 }
 
-bool store_save_lease(struct store *store, const struct warden_lease *lease, GError **error)
+bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
+                      GError **error)
 {
     struct node_disk *disk = disk_of(store);
     if (disk->failing && !may_write(store, 1u << 12, error)) return false;
-    disk->has_lease = true;
+    disk->lease_expires_ms = expires_ms;
     disk->lease = *lease;
     g_strlcpy(disk->lease_boot, disk->identity.boot_id, sizeof disk->lease_boot);
     return true;
@@ -151,8 +153,8 @@ bool store_save_lease(struct store *store, const struct warden_lease *lease, GEr
 bool store_take_lease(struct store *store, struct warden_lease *lease)
 {
     struct node_disk *disk = disk_of(store);
-    bool has_lease = disk->has_lease;
-    disk->has_lease = false;
+    bool has_lease = clock_boot_ms() < disk->lease_expires_ms;
+    disk->lease_expires_ms = 0;
     if (!has_lease || strcmp(disk->lease_boot, disk->identity.boot_id) != 0) return false;
     *lease = disk->lease;
     return true;

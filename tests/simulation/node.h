@@ -14,8 +14,8 @@
 struct node_disk {
     struct identity identity; /* as it was when the store was opened last */
     unsigned starts;
-    GTree *records; /* name → GBytes */
-    bool has_lease;
+    GTree *records;            /* name → GBytes */
+    uint64_t lease_expires_ms; /* 0: there is none */
     char lease_boot[40];
     struct warden_lease lease;
     bool failing;       /* it is full: what is freed may be written again */

@@ -1,4 +1,5 @@
 #include "agent/store/store.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/files/folder.h"
 #include "model/limits.h"
@@ -228,7 +229,7 @@ END_TEST
 START_TEST(a_copied_directory_is_another_agent)
 {
     save("web epoch=5");
-    ck_assert(store_save_lease(store, &(struct warden_lease){.end_ms = 1234567}, NULL));
+    ck_assert(store_save_lease(store, &(struct warden_lease){.end_ms = 1234567}, UINT64_MAX, NULL));
     g_autofree char *id = g_strdup(store_identity(store)->id);
     g_autofree char *copy = g_dir_make_tmp("brood-store-XXXXXX", NULL);
     static const char *const names[] = {"agent-id", "instances", "children.records", "lease"};
@@ -367,7 +368,9 @@ START_TEST(a_lease_is_kept_within_one_boot_and_read_once)
     g_autofree char *path = g_build_filename(directory, "lease", NULL);
     g_autofree char *text = NULL;
     ck_assert(!store_take_lease(store, &lease));
-    ck_assert(store_save_lease(store, &saved, NULL));
+    ck_assert(store_save_lease(store, &saved, clock_boot_ms(), NULL));
+    ck_assert(!store_take_lease(store, &lease));
+    ck_assert(store_save_lease(store, &saved, UINT64_MAX, NULL));
     ck_assert(g_file_get_contents(path, &text, NULL, NULL));
     ck_assert(store_take_lease(store, &lease));
     ck_assert_mem_eq(&lease, &saved, sizeof saved);
