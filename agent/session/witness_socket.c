@@ -123,7 +123,8 @@ static bool listen_on(struct witness_socket *self, const char *listen, const cha
     int code = resolve(host, port, AF_UNSPEC, AI_PASSIVE, &endpoint);
     if (code != 0)
         return error_set(error, ERROR_FAILED, "resolve '%s': %s", host, gai_strerror(code));
-    if (note != NULL) *port_of(&endpoint) = htons((uint16_t)note->witness_port);
+    if (note != NULL && note->has_witness_port)
+        *port_of(&endpoint) = htons((uint16_t)note->witness_port);
     if (!bind_socket(self, &endpoint, error)) return false;
     if (!address_is_wildcard(listen)) advertise = NULL;
     const char *known = advertise != NULL ? known_address(self, note) : NULL;

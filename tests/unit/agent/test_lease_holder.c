@@ -258,6 +258,18 @@ START_TEST(a_port_that_is_taken_is_replaced_and_a_bad_address_is_an_error)
 }
 END_TEST
 
+START_TEST(an_agent_whose_predecessor_had_no_socket_uses_its_configured_port)
+{
+    const Brood__LeaseNote note = BROOD__LEASE_NOTE__INIT;
+    struct witness_socket *socket = open_socket("127.0.0.1", NULL, NULL);
+    g_autofree char *address = g_strdup(witness_socket_identity(socket)->address);
+    witness_socket_close(socket);
+    socket = witness_socket_open(address, NULL, &note, NULL);
+    ck_assert_str_eq(witness_socket_identity(socket)->address, address);
+    witness_socket_close(socket);
+}
+END_TEST
+
 /* ---------------------------------------------------------------- the leader and the warden */
 
 START_TEST(a_new_agent_assumes_that_its_predecessor_has_just_vouched)
@@ -379,6 +391,7 @@ Suite *suite_lease_holder(void)
     tcase_add_test(tests, a_witness_with_another_key_is_reported_as_unreachable);
     tcase_add_test(tests, a_restarted_agent_continues_the_lease_and_remains_a_witness);
     tcase_add_test(tests, a_port_that_is_taken_is_replaced_and_a_bad_address_is_an_error);
+    tcase_add_test(tests, an_agent_whose_predecessor_had_no_socket_uses_its_configured_port);
     tcase_add_test(tests, a_new_agent_assumes_that_its_predecessor_has_just_vouched);
     tcase_add_test(tests, in_a_large_cluster_only_witnesses_renew_often);
     tcase_add_test(tests, terms_are_acknowledged_when_the_warden_has_acted_on_them);
