@@ -230,13 +230,25 @@ static void of_long_leases(const struct alarms *warnings, const struct state *st
     }
 }
 
+/* Neither witnesses nor confirm-dead shorten this wait: any node may hold such a lease. */
+static void of_recovered_window(const struct alarms *warnings, const struct state *state)
+{
+    raise_alarm(warnings, "long_lease",
+                "the cluster was recovered from a state with a maintenance window, and nodes may "
+                "still hold its leases: nothing is started for %" G_GINT64_FORMAT " s after the "
+                "leader's election",
+                (state_lease_terms(state)->longest->maintenance_ms + 999) / 1000);
+}
+
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Tolerance *tolerance, alarm_function *each, void *data)
 {
     const struct alarms warnings = {.thread = thread, .each = each, .data = data};
     uint64_t until_ms = state_settings(state).maintenance_until;
 
-    if (clock_wall_ms() < until_ms) {
+    if (state_era(state).settling && state_lease_terms(state)->longest->maintenance_ms > 0) {
+        of_recovered_window(&warnings, state);
+    } else if (clock_wall_ms() < until_ms) {
         char until[25];
         json_format_time(until_ms, until);
         raise_alarm(&warnings, "maintenance",

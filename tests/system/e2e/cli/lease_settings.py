@@ -143,6 +143,18 @@ def a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     wait_until("it settles", lambda: not settings(cluster)["settling"], 30 * cluster.slow, 0.1)
 
 
+@scenario(closed=True, servers=1, agents=1, seconds=60)
+def a_cluster_that_is_recovered_from_a_maintenance_window_says_why_it_waits(cluster):
+    server = cluster.server(1)
+    run(cluster, "maintenance", "on", "--for", "10m")
+    server.end()
+    call(cluster.brood, "server", "recover", "--data-dir", server.directory, "--yes")
+    server.start()
+    wait_until("the era begins", lambda: settings(cluster)["settling"], 30 * cluster.slow, 0.1)
+    said = [one["detail"] for one in settings(cluster)["warnings"] if one["code"] == "long_lease"]
+    expect(said and "nothing is started for 600 s" in said[0], f"the warnings: {said}")
+
+
 @scenario(closed=True, servers=1, agents=2, lease_ms=4000, seconds=90)
 def a_node_shows_its_lease_and_children_without_a_server(cluster):
     child = cluster.put(cluster.witness_spec("web"))
