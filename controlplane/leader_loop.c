@@ -123,16 +123,13 @@ static void settle_era(struct leader_loop *loop)
 
 static bool is_gone(const struct node_record *node)
 {
-    return node == NULL || node->state == BROOD__NODE_STATE__NODE_LOST ||
-           node->state == BROOD__NODE_STATE__NODE_LEFT;
+    return node == NULL || node_is_gone(node);
 }
 
 /* The node may hold a lease that this server does not know of. */
 static bool lacks_lease(const struct leader_loop *loop, const struct node_record *node)
 {
-    bool alive = node->state == BROOD__NODE_STATE__NODE_READY ||
-                 node->state == BROOD__NODE_STATE__NODE_SILENT;
-    return alive && leases_end_ms(loop->leases, node->name, node->session) == 0;
+    return !node_is_gone(node) && leases_end_ms(loop->leases, node->name, node->session) == 0;
 }
 
 const struct leases *leader_loop_leases(const struct leader_loop *loop)
