@@ -43,6 +43,7 @@ struct kernel {
     void (*on_message)(void *data, const void *message, size_t size);
     void *on_message_data;
     moment lease_due;      /* when the end of the lease is looked at next */
+    moment late_fence_due; /* not before this, after a shorter lease was read too late */
     uint64_t guard_ms;     /* when the guardian kills what is fenced */
     moment guard_due;      /* when guard_ms is looked at next */
     bool starting_missing; /* the program being started does not exist */

@@ -64,21 +64,31 @@ static void lease_ends(void *data)
 static void await_lease_end(struct kernel *kernel)
 {
     moment due = machine_when_boot(kernel->machine, kernel_lease_end_ms(kernel) * 1000);
-    /* A paused warden may read a shorter lease after its end. The leader has assumed the longer one
-     * until now, and adds the kill budget from here. */
-    if (due <= world_now()) due = world_now() + KILL_BUDGET;
+    due = MAX(due, kernel->late_fence_due);
     if (kernel->lease_due > world_now() && kernel->lease_due <= due) return;
     kernel->lease_due = due;
     world_at(kernel->lease_due, NULL, lease_ends, NULL, kernel);
 }
 
+/* A paused warden may read a shorter lease after its end, and needs time to kill. The leader still
+ * assumes the former lease, so that one's end remains binding. */
+static void allow_late_fence(struct kernel *kernel, uint64_t former_end_ms)
+{
+    uint64_t end_ms = kernel_lease_end_ms(kernel);
+    if (end_ms >= former_end_ms || machine_boot_us(kernel->machine) / 1000 < end_ms) return;
+    kernel->late_fence_due =
+        MIN(world_now() + KILL_BUDGET, machine_when_boot(kernel->machine, former_end_ms * 1000));
+}
+
 void kernel_deliver_leases(struct kernel *kernel)
 {
     if (kernel->leases.length == 0) return;
+    uint64_t former_end_ms = kernel_lease_end_ms(kernel);
     while (kernel->leases.length > 0) {
         g_autofree struct warden_lease *lease = g_queue_pop_head(&kernel->leases);
         kernel->core->set_lease(lease);
     }
+    allow_late_fence(kernel, former_end_ms);
     await_lease_end(kernel);
 }
 
