@@ -113,7 +113,8 @@ static void note_response(struct lease_holder *holder, unsigned slot, uint64_t s
         return;
     }
     if (!holder->in_outage)
-        g_warning("no leader renews the lease; witnesses extend it, and children keep running");
+        g_warning(
+            "no leader is renewing the lease; witnesses extend it, and children keep running");
     holder->in_outage = true;
     trace_note(TRACE_LEASE, "vouched left_ms=%lld", (long long)(holder->lease.end_ms - now_ms));
     publish(holder);

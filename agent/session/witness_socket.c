@@ -73,7 +73,7 @@ static bool bind_socket(struct witness_socket *self, struct endpoint *endpoint, 
     setsockopt(self->fd, SOL_SOCKET, SO_RCVBUF, &(int){RECEIVE_BYTES}, sizeof(int));
     bool bound = bind(self->fd, address, endpoint->size) == 0;
     if (!bound && errno == EADDRINUSE) {
-        g_warning("UDP port %u is in use; witnesses will reach this node at another port",
+        g_warning("UDP port %u is in use; using another port for witness traffic",
                   ntohs(*port_of(endpoint)));
         *port_of(endpoint) = 0;
         bound = bind(self->fd, address, endpoint->size) == 0;
