@@ -419,7 +419,7 @@ static void find_bad_nodes(struct leader_loop *loop, const struct state *state, 
     uint64_t now_ms = clock_boot_ms();
     if (now_ms < loop->evaluated_ms + MIN(state_node_count(state), EVALUATE_MAX_MS)) return;
     loop->evaluated_ms = now_ms;
-    bad_nodes_evaluate(state, loop->leases, clock_wall_ms(), commands);
+    bad_nodes_evaluate(state, clock_wall_ms(), commands);
 }
 
 static void on_tick(uv_timer_t *timer)

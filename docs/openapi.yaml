@@ -2751,7 +2751,7 @@ components:
         reason: {"type": "string"}
         eligible: {"type": "boolean", "description": "The node can receive children"}
         penalty: {"type": "integer", "description": "Points for recent failures of children on this node, halved every two minutes"}
-        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or its agent hangs, which lasts until the agent recovers. Or it was lost repeatedly: then it stays `eligible` for children that fit nowhere else, until its period ends or someone sets `eligible`"}
+        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or it was lost repeatedly: then it stays `eligible` for children that fit nowhere else, until its period ends or someone sets `eligible`"}
         lease_remaining_ms: {"type": "integer", "description": "Only the leader tracks leases", "nullable": true}
         children: {"type": "integer"}
         version: {"type": "string"}
@@ -3136,9 +3136,10 @@ components:
       additionalProperties: true
       properties:
         session: {"type": "integer"}
-        stalled_ms: {"type": "integer", "description": "How long the agent's main loop has been stalled. From 3 s on, the node receives no new children"}
+        stalled_ms: {"type": "integer", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`"}
         waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest"}
         waited_ms: {"type": "integer"}
+        reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived"}
         terms_version: {"type": "integer", "description": "The version of the lease terms that the agent has"}
         terms_applied: {"type": "boolean", "description": "Its warden has them too, so that no earlier version is in effect on the node"}
         witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "description": "Time since it last vouched, or since it started"}}}

@@ -63,7 +63,7 @@ struct renewer {
     struct result result;
     struct lease_view view;
     bool view_changed;
-    atomic_bool leaving;
+    atomic_bool leaving, reports_pending;
     struct pulse pulse; /* of the owner's loop */
 };
 
@@ -229,6 +229,7 @@ static void send_renewal(void *data)
     char waits_for[WAITS_TEXT_SIZE];
     MESSAGE_SET(&request, session, renewer->session);
     add_pulse(renewer, &request);
+    request.has_reports_pending = request.reports_pending = renewer->reports_pending;
     request.waited_ms = (int64_t)waits_longest(waits_for);
     request.has_waited_ms = request.waited_ms >= REPORTED_STALL_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
@@ -324,6 +325,11 @@ void renewer_leave(struct renewer *renewer)
 {
     renewer->leaving = true;
     renewer_stop(renewer);
+}
+
+void renewer_set_reports_pending(struct renewer *renewer, bool pending)
+{
+    renewer->reports_pending = pending;
 }
 
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count)

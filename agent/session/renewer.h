@@ -44,6 +44,9 @@ void renewer_begin(struct renewer *renewer, uint64_t session, uint64_t lease_ms)
 void renewer_stop(struct renewer *renewer);
 /* Gives the lease up for good. Once this returns, the node vouches for nobody. */
 void renewer_leave(struct renewer *renewer);
+/* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader
+ * then keeps a silent node's children `unknown`. */
+void renewer_set_reports_pending(struct renewer *renewer, bool pending);
 /* The newest state of the lease, which the hook may not have reported yet. */
 struct lease_view renewer_view(struct renewer *renewer);
 /* Replaces the list of servers, as endpoints_update does. */

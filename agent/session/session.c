@@ -261,6 +261,7 @@ static void reported(struct session *session, uint64_t index)
     if (index > session->min_index) session->min_index = index;
     session->leave_acknowledged = session->leave_sent;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
+    renewer_set_reports_pending(session->renewer, !reports_idle(session->reports));
     if (session->awaits_announcement && session->leave_acknowledged == LEAVE_ANNOUNCED)
         session_finish_announcement(session);
 }
@@ -325,6 +326,7 @@ static void session_send_reports(void *data)
 void session_report(struct session *session, uint64_t wait_ms)
 {
     uint64_t due_ms = clock_boot_ms() + wait_ms;
+    renewer_set_reports_pending(session->renewer, !reports_idle(session->reports));
     if (session->reporting.call == NULL) report_by(session, due_ms);
     else if (session->report_due_ms == 0 || due_ms < session->report_due_ms)
         session->report_due_ms = due_ms;
@@ -361,9 +363,22 @@ static void try_again(struct session *session)
             request_slot_schedule(slots[i], 0);
 }
 
+/* A report that was sent into a partition would wait for its timeout, and the leader would show
+ * the former states of the children until then. */
+static void resend_report(struct session *session)
+{
+    if (session->reporting.call == NULL) return;
+    request_slot_cancel(&session->reporting);
+    reports_failed(session->reports);
+    request_slot_schedule(&session->reporting, 0);
+}
+
 static void on_lease(const struct lease *lease, void *data)
 {
     struct session *session = data;
+    uint64_t granted_ms = session->lease.granted_ms;
+    if (granted_ms != 0 && lease->granted_ms >= granted_ms + lease->duration_ms / 2)
+        resend_report(session);
     session->lease = *lease;
     session->hooks.lease(lease, session->hooks.data);
 }

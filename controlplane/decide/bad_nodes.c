@@ -6,7 +6,6 @@
 
 struct evaluation {
     const struct state *state;
-    const struct leases *leases;
     uint64_t at_ms;
     GPtrArray *commands;
     size_t ready, aside; /* nodes that live, and those of them that are set aside */
@@ -57,23 +56,6 @@ static unsigned count_evidence(const struct evaluation *evaluation, const struct
     return evidence.children;
 }
 
-/* A hanging agent starts and stops nothing. */
-static const struct agent_stall *find_hanging(const struct evaluation *evaluation,
-                                              const struct node_record *node)
-{
-    const struct agent_stall *stall =
-        evaluation->leases != NULL ? leases_stall(evaluation->leases, node->name, node->session)
-                                   : NULL;
-    return stall != NULL && stall->stalled_ms >= HANGING_NODE_MS ? stall : NULL;
-}
-
-/* After an election, the new leader does not know yet whether the agent still hangs. */
-static bool may_hang(const struct evaluation *evaluation, const struct node_record *node)
-{
-    return evaluation->leases != NULL &&
-           !leases_has_heard(evaluation->leases, node->name, node->session);
-}
-
 static void evaluate(struct evaluation *evaluation, const struct node_record *node)
 {
     if (node_is_flapping(node)) {
@@ -83,20 +65,10 @@ static void evaluate(struct evaluation *evaluation, const struct node_record *no
         return;
     }
     if (node->state != BROOD__NODE_STATE__NODE_READY) return;
-    const struct agent_stall *hanging = find_hanging(evaluation, node);
-    if (hanging != NULL) {
-        if (node->aside_reason == NULL) {
-            evaluation->aside += 1;
-            commands_add_node_change(evaluation->commands, node,
-                                     BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-                                     agent_stall_describe(hanging));
-        }
-        return;
-    }
     if (node->aside_reason != NULL) {
         uint32_t points =
             state_node_penalty(evaluation->state, node->name, NULL, evaluation->at_ms);
-        if (points < GOOD_NODE_POINTS && !may_hang(evaluation, node))
+        if (points < GOOD_NODE_POINTS)
             commands_add_node_change(evaluation->commands, node,
                                      BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
         return;
@@ -113,11 +85,9 @@ static void evaluate(struct evaluation *evaluation, const struct node_record *no
                         children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
 }
 
-void bad_nodes_evaluate(const struct state *state, const struct leases *leases, uint64_t at_ms,
-                        GPtrArray *commands)
+void bad_nodes_evaluate(const struct state *state, uint64_t at_ms, GPtrArray *commands)
 {
-    struct evaluation evaluation = {
-        .state = state, .leases = leases, .at_ms = at_ms, .commands = commands};
+    struct evaluation evaluation = {.state = state, .at_ms = at_ms, .commands = commands};
     evaluation.failed = g_hash_table_new(g_str_hash, g_str_equal);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (at.has_penalties)

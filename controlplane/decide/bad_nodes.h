@@ -1,22 +1,18 @@
 /* bad_nodes.h — which nodes are given no children for a while: those where several children failed
- * recently that run well elsewhere, and those whose agent hangs. It also takes back the nodes that
+ * recently that run well elsewhere. It also takes back the nodes that
  * were set aside for repeated losses (raft_fsm/flapping.h). Pure. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_BAD_NODES_H
 #define BROOD_CONTROLPLANE_DECIDE_BAD_NODES_H
 
-#include "controlplane/decide/leases.h"
 #include "raft_fsm/state.h"
 
 #define BAD_NODE_CHILDREN 3     /* a node is bad when this many children failed there, */
 #define BAD_NODE_POINTS 8       /* each with this many points (penalties.h), */
 #define BAD_NODE_PROOF_MS 10000 /* and each runs well elsewhere this much later */
-#define HANGING_NODE_MS 3000    /* or when its agent's main loop stalls this long */
 #define GOOD_NODE_POINTS 16     /* it is taken back below this total */
 
-/* Appends commands (commands.h). `leases` has the stalls that agents report, and may be NULL.
- * `at_ms` is wall-clock time. If more than half of the ready nodes look bad, the cause is probably
- * elsewhere, and none is set aside for failures. Cost: O(nodes + penalties). */
-void bad_nodes_evaluate(const struct state *state, const struct leases *leases, uint64_t at_ms,
-                        GPtrArray *commands);
+/* Appends commands (commands.h). `at_ms` is wall-clock time. If more than half of the ready nodes
+ * look bad, the cause is probably elsewhere, and none is set aside. Cost: O(nodes + penalties). */
+void bad_nodes_evaluate(const struct state *state, uint64_t at_ms, GPtrArray *commands);
 
 #endif

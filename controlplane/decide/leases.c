@@ -5,6 +5,7 @@
 #include <glib.h>
 
 #define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stalled */
+#define FIND_LEADER_MIN_MS 1000 /* the least time that an agent gets to find a new leader */
 
 struct lease {
     char *node;
@@ -19,6 +20,7 @@ struct lease {
     struct quiet_period quiet; /* any node may become a witness */
     bool assumed;              /* granted_ms is a precaution, not a sign of life */
     bool over;                 /* leases_each has reported it */
+    bool reports_pending;      /* at the last renewal */
     struct agent_stall stall;
 };
 
@@ -30,7 +32,7 @@ struct leases {
     uint64_t settling_since_ms;      /* as far as this leader knows */
     uint64_t gone_ms[WITNESS_SLOTS]; /* since when the witness is known to be gone; 0: it is not */
     uint64_t ticked_ms;
-    uint64_t first_silence_ms; /* no lease turns silent before */
+    uint64_t first_stale_ms; /* no node's reports turn stale before */
 };
 
 static void lease_free(void *data)
@@ -105,7 +107,7 @@ void leases_clear(struct leases *leases)
     g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
     g_clear_pointer(&leases->terms, message_free);
-    leases->ticked_ms = leases->first_silence_ms = 0;
+    leases->ticked_ms = leases->first_stale_ms = 0;
 }
 
 static struct lease *find(const struct leases *leases, const char *node)
@@ -122,6 +124,22 @@ static uint64_t silent_after_ms(const Brood__LeaseTerms *terms)
 static uint64_t silence_ms(const struct lease *lease)
 {
     return lease->granted_ms + lease->silent_after_ms;
+}
+
+/* A node whose lease is assumed may have been dead for the whole of an outage. So it gets only the
+ * time that a live one needs to find the leader and renew, rather than half a lease. */
+static uint64_t stale_ms(const struct leases *leases, const struct lease *lease)
+{
+    if (agent_stall_hangs(&lease->stall)) return 0;
+    if (!lease->assumed) return silence_ms(lease);
+    int64_t due_ms = leases->terms->renew_ms + MAX(leases->terms->lease_ms / 6, FIND_LEADER_MIN_MS);
+    return MIN(lease->granted_ms + (uint64_t)due_ms, silence_ms(lease));
+}
+
+/* Call whenever stale_ms may have become earlier. */
+static void watch_staleness(struct leases *leases, const struct lease *lease)
+{
+    leases->first_stale_ms = MIN(leases->first_stale_ms, stale_ms(leases, lease));
 }
 
 static bool is_acknowledged(const struct leases *leases, const struct lease *lease)
@@ -150,6 +168,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     if (lease->session != session) {
         lease->heard_ms = lease->applied_version = lease->isolated_ms = 0;
         lease->stall = (struct agent_stall){.stalled_ms = 0};
+        lease->reports_pending = false;
     }
     lease->session = session;
     lease->over = lease->assumed = false;
@@ -157,13 +176,15 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     /* The grant may be lost, so a longer lease counts only once the node has the terms. */
     lease->silent_after_ms = MIN(lease->silent_after_ms, silent_after_ms(leases->terms));
     restart(lease, now_ms, duration_ms);
-    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
+    watch_staleness(leases, lease);
     return lease;
 }
 
 void leases_assume(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    extend(leases, node, session, now_ms, longest_grant_ms(leases))->assumed = true;
+    struct lease *lease = extend(leases, node, session, now_ms, longest_grant_ms(leases));
+    lease->assumed = true;
+    watch_staleness(leases, lease);
 }
 
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
@@ -177,6 +198,7 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
         .session = request->session,
         .terms_version = request->terms_version,
         .terms_applied = request->terms_applied,
+        .reports_pending = request->reports_pending,
         .unreachable = request->unreachable,
         .stall = {.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms},
     };
@@ -199,6 +221,7 @@ static void note_renewal(struct lease *lease, const struct lease_renewal *renewa
 {
     lease->heard_ms = now_ms;
     lease->stall = renewal->stall;
+    lease->reports_pending = renewal->reports_pending;
     if (renewal->witness.term != term) return;
     struct quiet_period quiet = quiet_period_of(&renewal->witness, now_ms);
     if (quiet.to_ms >= lease->quiet.to_ms) lease->quiet = quiet;
@@ -214,6 +237,7 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
         (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, wall_ms);
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
     note_renewal(lease, renewal, term, now_ms);
+    watch_staleness(leases, lease);
     bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
     if (has_terms) lease->silent_after_ms = silent_after_ms(terms);
     if (has_terms && renewal->terms_applied) {
@@ -244,16 +268,18 @@ const struct agent_stall *leases_stall(const struct leases *leases, const char *
                                                                                 : NULL;
 }
 
-bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session)
+enum node_reports leases_node_reports(const struct leases *leases, const char *node,
+                                      uint64_t now_ms)
 {
     const struct lease *lease = find(leases, node);
-    return lease != NULL && lease->session == session && lease->heard_ms != 0;
+    if (lease == NULL) return NODE_REPORTS_AWAITED;
+    if (now_ms >= stale_ms(leases, lease)) return NODE_REPORTS_STALE;
+    return lease->assumed || lease->reports_pending ? NODE_REPORTS_AWAITED : NODE_REPORTS_CURRENT;
 }
 
-bool leases_is_assumed(const struct leases *leases, const char *node)
+bool agent_stall_hangs(const struct agent_stall *stall)
 {
-    const struct lease *lease = find(leases, node);
-    return lease != NULL && lease->assumed;
+    return stall != NULL && stall->stalled_ms >= AGENT_HANGS_MS;
 }
 
 char *agent_stall_describe(const struct agent_stall *stall)
@@ -391,25 +417,26 @@ void leases_tick(struct leases *leases, uint64_t now_ms)
         if (lease->over) continue;
         restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
         lease->assumed = true;
+        watch_staleness(leases, lease);
     }
 }
 
 void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)
 {
     leases_tick(leases, now_ms);
-    leases->first_silence_ms = UINT64_MAX;
+    leases->first_stale_ms = UINT64_MAX;
     for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         enum lease_state state = state_of(leases, lease, now_ms);
         lease->over = state == LEASE_OVER;
-        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(lease));
+        watch_staleness(leases, lease);
         visit(lease->node, lease->session, state, data);
     }
 }
 
 bool leases_all_run(const struct leases *leases, uint64_t now_ms)
 {
-    return now_ms < leases->first_silence_ms;
+    return now_ms < leases->first_stale_ms;
 }
 
 /* ---- the brake */

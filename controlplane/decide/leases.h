@@ -31,6 +31,8 @@ void leases_assume(struct leases *leases, const char *node, uint64_t session, ui
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
 void leases_forget(struct leases *leases, const char *node);
 
+#define AGENT_HANGS_MS 3000 /* an agent hangs when its main loop has been stalled this long */
+
 /* What an agent reported with its last renewal. A hanging agent still renews its lease. */
 struct agent_stall {
     int64_t stalled_ms; /* how long its main loop has been stalled, or 0 */
@@ -44,6 +46,7 @@ struct lease_renewal {
     uint64_t session;
     uint64_t terms_version;
     bool terms_applied;
+    bool reports_pending;
     uint32_t unreachable;
     Brood__WitnessReport witness; /* `term` is 0 if the request has none */
     struct agent_stall stall;
@@ -60,15 +63,24 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
 /* NULL if there is no stall, or the session is unknown. Borrowed until the lease changes. */
 const struct agent_stall *leases_stall(const struct leases *leases, const char *node,
                                        uint64_t session);
+/* Accepts NULL. */
+bool agent_stall_hangs(const struct agent_stall *stall);
 /* In a sentence, for g_free. */
 char *agent_stall_describe(const struct agent_stall *stall);
 
-/* Has this leader heard the session's agent itself? Before that it knows nothing of its stalls. */
-bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session);
-
-/* Whether the lease runs from an election or a gap between ticks, and has not been renewed since.
- * Such a lease is no evidence that the node is alive. */
-bool leases_is_assumed(const struct leases *leases, const char *node);
+/* Whether the statuses that a node has reported for its children can be believed. */
+enum node_reports {
+    NODE_REPORTS_CURRENT,
+    /* Not known yet, so the node's state should stay as it is: the agent has more to report, or it
+     * has not had the time to renew since an election or a gap between ticks. */
+    NODE_REPORTS_AWAITED,
+    /* A child could have ended without the leader being told: the agent hangs, or its renewal is
+     * overdue. This says nothing about the end of the lease. */
+    NODE_REPORTS_STALE,
+};
+/* NODE_REPORTS_AWAITED if the node is unknown. */
+enum node_reports leases_node_reports(const struct leases *leases, const char *node,
+                                      uint64_t now_ms);
 
 /* When the last grant has expired, including all margins; 0 if the session is unknown. */
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
@@ -110,7 +122,8 @@ typedef void (*lease_visitor)(const char *node, uint64_t session, enum lease_sta
 void leases_tick(struct leases *leases, uint64_t now_ms);
 /* Visits every lease at `now_ms`. It is a tick too. */
 void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data);
-/* True only if every lease ran at the last leases_each, and still runs. O(1). */
+/* True only if every lease ran at the last leases_each and still runs, and no node has
+ * NODE_REPORTS_STALE. O(1). */
 bool leases_all_run(const struct leases *leases, uint64_t now_ms);
 
 /* ---- The brake holds back moves when many nodes are lost at once.

@@ -411,21 +411,25 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     Brood__NodeChange__Kind kind;
     if (node == NULL) return;
     if (node->state != BROOD__NODE_STATE__NODE_READY) watch->reconciler->all_ready = false;
+    enum node_reports reports = leases_node_reports(watch->leases, name, watch->now_ms);
+    char *reason = NULL;
     if (lease == LEASE_OVER && !watch->held) {
         kind = BROOD__NODE_CHANGE__KIND__LOST;
         uint64_t *lost_ms = g_new(uint64_t, 1);
         *lost_ms = watch->now_ms;
         g_hash_table_insert(watch->reconciler->lost, g_strdup(name), lost_ms);
-    } else if (lease != LEASE_RUNS && node->state == BROOD__NODE_STATE__NODE_READY) {
+    } else if ((lease != LEASE_RUNS || reports == NODE_REPORTS_STALE) &&
+               node->state == BROOD__NODE_STATE__NODE_READY) {
         kind = BROOD__NODE_CHANGE__KIND__SILENT;
+        const struct agent_stall *stall = leases_stall(watch->leases, name, session);
+        if (agent_stall_hangs(stall)) reason = agent_stall_describe(stall);
     } else if (lease == LEASE_RUNS && node->state == BROOD__NODE_STATE__NODE_SILENT &&
-               !leases_is_assumed(watch->leases, name) &&
-               !state_node_is_awaited(watch->state, node)) {
+               reports == NODE_REPORTS_CURRENT && !state_node_is_awaited(watch->state, node)) {
         kind = BROOD__NODE_CHANGE__KIND__HEARD;
     } else {
         return;
     }
-    Brood__NodeChange *change = commands_add_node_change(watch->commands, node, kind, NULL);
+    Brood__NodeChange *change = commands_add_node_change(watch->commands, node, kind, reason);
     if (kind == BROOD__NODE_CHANGE__KIND__LOST &&
         watch->now_ms < watch->reconciler->outage_until_ms)
         MESSAGE_SET(change, widespread, true);

@@ -110,12 +110,12 @@ static bool count_bad_node(const struct node_record *node, void *data)
     return true;
 }
 
-/* The agent's loop runs, but a start or a disk write is blocked. */
+/* The agent hangs, or its loop runs but a start or a disk write is blocked. */
 static bool of_waiting_agent(const struct node_record *node, void *data)
 {
     const struct alarms *alarms = data;
     const struct agent_stall *stall = leader_loop_agent_stall(alarms->thread->plane->leader, node);
-    if (stall == NULL || node->aside_reason != NULL || stall->waited_ms < WAITED_MIN_MS)
+    if (stall == NULL || (!agent_stall_hangs(stall) && stall->waited_ms < WAITED_MIN_MS))
         return true;
     g_autofree char *what = agent_stall_describe(stall);
     raise_alarm(alarms, "agent_waits", "node %s: %s", node->name, what);

@@ -450,7 +450,8 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     switch (command->kind) {
     case BROOD__NODE_CHANGE__KIND__SILENT:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_SILENT,
-                       "its agent has not renewed its lease for a while");
+                       command->reason != NULL ? command->reason
+                                               : "its agent has not renewed its lease for a while");
         break;
     case BROOD__NODE_CHANGE__KIND__HEARD:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_READY, "");

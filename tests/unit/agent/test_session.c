@@ -30,6 +30,9 @@ static GString *hook_log; /* what the hooks were called with */
 static uint64_t lease_end_ms, first_lease_end_ms;
 static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
+static _Atomic bool says_pending; /* the last renewal, to any server */
+static _Atomic bool holds_first_report;
+static _Atomic unsigned reports_received;
 
 static struct fake_response respond_with(unsigned status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -72,6 +75,7 @@ static void wait_while(const _Atomic bool *holds)
 static struct fake_response renew(struct control_plane *p, const char *body)
 {
     if (p->first_renewal_ms == 0) p->first_renewal_ms = clock_boot_ms();
+    says_pending = strstr(body, "\"reports_pending\":true") != NULL;
     wait_while(&p->holds_renewals);
     if (refuses(p, p->lease_status)) return respond_with(p->lease_status, "{}");
     p->renewals += 1;
@@ -99,6 +103,7 @@ static struct fake_response assignments(struct control_plane *p)
 
 static struct fake_response report(struct control_plane *p, const char *body)
 {
+    if (reports_received++ == 0) wait_while(&holds_first_report);
     if (refuses(p, p->report_status)) return respond_with(p->report_status, "{}");
     p->reports += 1;
     if (strstr(body, "\"leaving\":true") != NULL) p->leavings += 1;
@@ -205,6 +210,7 @@ static void set_up(void)
     hook_log = g_string_new(NULL);
     lease_end_ms = first_lease_end_ms = unread = 0;
     lease_ms = 4000;
+    reports_received = 0;
 }
 
 static void tear_down(void)
@@ -444,6 +450,43 @@ START_TEST(a_report_that_fails_is_sent_again)
 }
 END_TEST
 
+START_TEST(renewals_say_whether_reports_are_pending)
+{
+    plane.report_status = 503;
+    plane.refusals = UINT_MAX;
+    open_session(fake_server_address(plane.server));
+    UNTIL(lease_end_ms != 0);
+    ck_assert(!says_pending);
+    put("job", true);
+    UNTIL(says_pending);
+    plane.report_status = 0;
+    UNTIL(!says_pending);
+    ck_assert(logged("ended job"));
+}
+END_TEST
+
+START_TEST(a_report_that_was_sent_into_a_partition_is_repeated_with_the_next_grant)
+{
+    struct pair pair;
+    pair_open(&pair, 0);
+    lease_ms = 2000;
+    open_session(pair.servers);
+    UNTIL(lease_end_ms != 0);
+    plane.refusals = pair.second.refusals = UINT_MAX;
+    plane.lease_status = pair.second.lease_status = 503;
+    UNTIL(clock_boot_ms() >= lease_end_ms);
+    holds_first_report = true;
+    uint64_t before_ms = clock_boot_ms();
+    put("job", true);
+    UNTIL(reports_received == 1);
+    plane.lease_status = pair.second.lease_status = 0;
+    UNTIL(logged("ended job"));
+    ck_assert_uint_lt(clock_boot_ms() - before_ms, 1900); /* before the report's timeout */
+    holds_first_report = false;
+    pair_close(&pair);
+}
+END_TEST
+
 START_TEST(a_refused_renewal_begins_a_new_session)
 {
     plane.lease_status = 409;
@@ -594,6 +637,9 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_server_that_does_not_respond_is_passed_over);
     tcase_add_test(servers, what_is_put_is_reported_and_ends_are_known);
     tcase_add_test(servers, a_report_that_fails_is_sent_again);
+    tcase_add_test(servers, renewals_say_whether_reports_are_pending);
+    tcase_add_test(servers,
+                   a_report_that_was_sent_into_a_partition_is_repeated_with_the_next_grant);
     tcase_add_test(servers, a_refused_renewal_begins_a_new_session);
     tcase_add_test(servers, a_refused_report_begins_a_new_session);
     tcase_add_test(servers, a_response_that_is_older_than_the_registration_is_ignored);

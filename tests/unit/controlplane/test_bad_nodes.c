@@ -20,13 +20,11 @@ static void run_on(const char *name, const char *node)
     apply_code(state, report(state, name, BROOD__CHILD_STATE__RUNNING, false));
 }
 
-static struct leases *leases; /* NULL: no agent says anything */
-
 /* Applies what is judged at `at_ms`. */
 static guint judge(uint64_t at_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
-    bad_nodes_evaluate(state, leases, at_ms, commands);
+    bad_nodes_evaluate(state, at_ms, commands);
     for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
     return commands->len;
@@ -58,41 +56,6 @@ START_TEST(children_that_fail_everywhere_are_no_fault_of_a_node)
     /* Started a second time: they crash there, too. */
     apply_code(state, report(state, "a", BROOD__CHILD_STATE__RUNNING, false));
     ck_assert_uint_eq(judge(120000), 0);
-}
-END_TEST
-
-static void renew_stalled(uint64_t session, const struct agent_stall *stall, uint64_t now_ms)
-{
-    const struct lease_renewal renewal = {.node = "n1", .session = session, .stall = *stall};
-    message_autofree Brood__LeaseGrant *grant = leases_renew(leases, &renewal, 1, now_ms, 0);
-    ck_assert_ptr_nonnull(grant);
-}
-
-START_TEST(a_node_whose_agent_hangs_is_set_aside_until_it_gets_on)
-{
-    struct agent_stall stall = {.stalled_ms = 2999, .waited_ms = 2999, .waits_for = "writing"};
-    add_node("n1", "a");
-    uint64_t session = state_node(state, "n1")->session;
-    leases = leases_new();
-    leases_configure(leases, state, 1000);
-    leases_grant(leases, "n1", session, 1000);
-    renew_stalled(session, &stall, 1000);
-    ck_assert_uint_eq(judge(120000), 0);
-    stall.stalled_ms = 3000;
-    renew_stalled(session, &stall, 1000);
-    ck_assert_uint_eq(judge(120000), 1);
-    ck_assert_uint_eq(judge(120000), 0);
-    ck_assert(
-        g_str_has_prefix(state_node(state, "n1")->aside_reason, "its agent hangs, writing: "));
-    leases_clear(leases); /* another leader has not heard of it yet */
-    leases_configure(leases, state, 2000);
-    leases_assume(leases, "n1", session, 2000);
-    ck_assert_uint_eq(judge(120000), 0);
-    stall.stalled_ms = 0; /* a part of it waits still, but it can do other things */
-    renew_stalled(session, &stall, 3000);
-    ck_assert_uint_eq(judge(120000), 1);
-    ck_assert_ptr_null(state_node(state, "n1")->aside_reason);
-    g_clear_pointer(&leases, leases_free);
 }
 END_TEST
 
@@ -166,7 +129,6 @@ TCase *bad_node_tests(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_node_where_three_fail_that_run_elsewhere_is_set_aside_and_taken_back);
     tcase_add_test(tests, children_that_fail_everywhere_are_no_fault_of_a_node);
-    tcase_add_test(tests, a_node_whose_agent_hangs_is_set_aside_until_it_gets_on);
     tcase_add_test(tests, what_fails_on_most_nodes_is_no_fault_of_theirs);
     tcase_add_test(tests, a_child_that_failed_on_several_nodes_speaks_against_itself);
     tcase_add_test(tests, a_node_is_taken_back_when_what_failed_there_is_replaced);

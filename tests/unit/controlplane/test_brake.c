@@ -1,4 +1,6 @@
-/* What the leader does not do when most nodes are lost at once. */
+/* When the leader calls a node silent, and what it does not do when most nodes are lost at once. */
+#include "base/message.h"
+#include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/leases.h"
 #include "tests/unit/controlplane/decisions.h"
 
@@ -144,6 +146,89 @@ START_TEST(neither_a_pause_nor_an_election_makes_a_silent_node_ready)
 }
 END_TEST
 
+static void renew_n2(struct leases *leases, struct lease_renewal renewal, uint64_t now_ms)
+{
+    g_strlcpy(renewal.node, "n2", sizeof renewal.node);
+    renewal.session = state_node(state, "n2")->session;
+    message_autofree Brood__LeaseGrant *grant = leases_renew(leases, &renewal, 1, now_ms, 0);
+    ck_assert_ptr_nonnull(grant);
+    watch(leases, 1, now_ms, now_ms + 100);
+}
+
+static bool is_shown_running(const char *child)
+{
+    return state_child(state, child)->state == BROOD__CHILD_STATE__RUNNING;
+}
+
+START_TEST(the_children_of_a_hanging_agent_are_unknown_and_stay_on_its_node)
+{
+    struct leases *leases = add_nodes(2);
+    struct lease_renewal renewal = {
+        .stall = {.stalled_ms = AGENT_HANGS_MS - 1, .waited_ms = 2000, .waits_for = "writing"}};
+    renew_n2(leases, renewal, 1000);
+    ck_assert(is_shown_running("c2"));
+    renewal.stall.stalled_ms = AGENT_HANGS_MS;
+    for (uint64_t now_ms = 1100; now_ms < 10000; now_ms += 100) {
+        renew_n2(leases, renewal, now_ms);
+        ck_assert_int_eq((int)state_child(state, "c2")->state, BROOD__CHILD_STATE__UNKNOWN);
+    }
+    ck_assert_str_eq(place_of("c2"), "n2");
+    ck_assert(g_str_has_prefix(state_node(state, "n2")->reason, "its agent hangs, writing: "));
+    renewal.stall.stalled_ms = 0; /* a part of it still waits, but it can do other things */
+    renew_n2(leases, renewal, 10000);
+    ck_assert(is_shown_running("c2"));
+    leases_free(leases);
+}
+END_TEST
+
+START_TEST(a_node_with_penalties_gets_children_again_when_its_agent_recovers)
+{
+    struct leases *leases = add_nodes(2);
+    apply_code(state, report_spent(state, "c2"));
+    ck_assert_uint_ge(state_node_penalty(state, "n2", NULL, state_at_ms(state)), GOOD_NODE_POINTS);
+    renew_n2(leases, (struct lease_renewal){.stall.stalled_ms = AGENT_HANGS_MS}, 1000);
+    ck_assert_ptr_nonnull(state_node_refuses(state_node(state, "n2"), NULL, NULL));
+    renew_n2(leases, (struct lease_renewal){0}, 1100);
+    ck_assert_ptr_null(state_node_refuses(state_node(state, "n2"), NULL, NULL));
+    leases_free(leases);
+}
+END_TEST
+
+/* Its children may have been fenced, and the renewal overtakes the reports of that. */
+START_TEST(a_silent_node_is_ready_again_only_when_its_reports_have_arrived)
+{
+    struct leases *leases = add_nodes(2);
+    renew_n2(leases, (struct lease_renewal){.reports_pending = true}, 1000);
+    ck_assert(is_shown_running("c2"));
+    watch(leases, 1, 1100, 3000);
+    renew_n2(leases, (struct lease_renewal){.reports_pending = true}, 3000);
+    ck_assert(!is_shown_running("c2"));
+    renew_n2(leases, (struct lease_renewal){0}, 3100);
+    ck_assert(is_shown_running("c2"));
+    leases_free(leases);
+}
+END_TEST
+
+START_TEST(a_new_leader_waits_for_a_first_renewal_only_until_it_is_overdue)
+{
+    struct leases *leases = leases_new();
+    apply_code(state, put_settings("{'lease_ms':12000}"));
+    add_node("n1", "a"), add_node("n2", "a");
+    run_child(state, "c1", "n1"), run_child(state, "c2", "n2");
+    leases_configure(leases, state, 1000);
+    leases_assume(leases, "n1", state_node(state, "n1")->session, 1000);
+    leases_assume(leases, "n2", state_node(state, "n2")->session, 1000);
+    uint64_t overdue_ms = 1000 + 12000 / 20 + 12000 / 6;
+    watch(leases, 0, 1000, overdue_ms);
+    ck_assert(is_shown_running("c1") && is_shown_running("c2"));
+    watch(leases, 1, overdue_ms, overdue_ms + 100);
+    ck_assert(is_shown_running("c1") && !is_shown_running("c2"));
+    watch(leases, 1, overdue_ms + 100, 1000 + 12000);
+    ck_assert_str_eq(place_of("c2"), "n2"); /* its lease is not shortened */
+    leases_free(leases);
+}
+END_TEST
+
 TCase *brake_tests(void)
 {
     TCase *tests = tcase_create("brake");
@@ -155,5 +240,9 @@ TCase *brake_tests(void)
     tcase_add_test(tests, those_that_went_just_before_count);
     tcase_add_test(tests, a_loss_counts_against_a_node_unless_most_nodes_are_missing);
     tcase_add_test(tests, neither_a_pause_nor_an_election_makes_a_silent_node_ready);
+    tcase_add_test(tests, the_children_of_a_hanging_agent_are_unknown_and_stay_on_its_node);
+    tcase_add_test(tests, a_node_with_penalties_gets_children_again_when_its_agent_recovers);
+    tcase_add_test(tests, a_silent_node_is_ready_again_only_when_its_reports_have_arrived);
+    tcase_add_test(tests, a_new_leader_waits_for_a_first_renewal_only_until_it_is_overdue);
     return tests;
 }

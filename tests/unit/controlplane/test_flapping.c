@@ -45,7 +45,7 @@ static bool is_aside_after(uint64_t ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     now_ms += ms;
-    bad_nodes_evaluate(state, NULL, now_ms, commands);
+    bad_nodes_evaluate(state, now_ms, commands);
     for (guint i = 0; i < commands->len; i++)
         apply_now(g_ptr_array_index(commands, i));
     return state_node(state, "n1")->aside_reason != NULL;

@@ -43,8 +43,8 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
             return
         began = time.monotonic()
         node = wait_until(
-            "the node is set aside",
-            lambda: (lambda node: node if node["set_aside"] else None)(cluster.node(name)),
+            "the node is silent",
+            lambda: (lambda node: node if node["state"] == "silent" else None)(cluster.node(name)),
             30 * cluster.slow,
             0.1,
         )
@@ -61,11 +61,11 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
             lambda: process_alive(child["pid"]),
             end - time.monotonic(),
         )
-        expect_equal(cluster.node(name)["state"], "ready", "the node's state")
-        expect("brood_nodes_set_aside 1\n" in cluster.get("/metrics").text, "no metric says so")
+        expect_equal(cluster.node(name)["state"], "silent", "the node's state")
+        expect_equal(cluster.child("web")["state"], "unknown", "a child that nobody watches")
     wait_until(
-        "the node is taken back",
-        lambda: not cluster.node(name)["set_aside"],
+        "the node is ready again",
+        lambda: cluster.node(name)["state"] == "ready",
         30 * cluster.slow,
         0.1,
     )
