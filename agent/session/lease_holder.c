@@ -256,11 +256,12 @@ void lease_holder_close(struct lease_holder *holder)
     deadline_close_and_free(&holder->timer);
 }
 
-void lease_holder_give_up(struct lease_holder *holder)
+bool lease_holder_give_up(struct lease_holder *holder)
 {
-    if (holder != NULL && holder->terms != NULL) {
-        struct warden_lease message = message_without_note(&holder->lease);
-        warden_send_lease(holder->options.warden, &message);
-    }
+    /* The warden reads all of an agent's messages before it starts the next agent. */
+    struct warden_lease message = message_without_note(&holder->lease);
+    bool given_up = holder->terms == NULL || warden_send_lease(holder->options.warden, &message) ||
+                    warden_is_gone(holder->options.warden);
     lease_holder_close(holder);
+    return given_up;
 }

@@ -38,8 +38,8 @@ struct lease_holder *lease_holder_open(uv_loop_t *loop, const struct lease_holde
 /* The loop's next turn frees it. Accepts NULL. */
 void lease_holder_close(struct lease_holder *holder);
 /* For a clean leave: removes the note from the warden, so that no later agent continues the lease,
- * and closes. */
-void lease_holder_give_up(struct lease_holder *holder);
+ * and closes. Returns false if the warden's socket is full, and so it keeps the note. */
+bool lease_holder_give_up(struct lease_holder *holder);
 
 const struct lease *lease_holder_lease(const struct lease_holder *holder);
 /* The servers may be those of another cluster or era now, where versions mean something else. */

@@ -62,7 +62,7 @@ struct renewer {
     struct instruction instruction;
     struct result result;
     struct lease_view view;
-    bool view_changed;
+    bool view_changed, given_up;
     atomic_bool leaving, reports_pending;
     struct pulse pulse; /* of the owner's loop */
 };
@@ -116,6 +116,8 @@ static void on_notified(uv_async_t *async)
     struct lease lease = renewer->view.lease;
     bool lease_changed = renewer->view_changed;
     renewer->view_changed = false;
+    bool given_up = renewer->given_up;
+    renewer->given_up = false;
     pulse_pong(&renewer->pulse);
     g_mutex_unlock(&renewer->mutex);
     if (!renewer->closed && lease_changed) hooks->lease(&lease, hooks->data);
@@ -124,6 +126,7 @@ static void on_notified(uv_async_t *async)
         if (result.failed != NULL) hooks->failed(result.server, result.failed, hooks->data);
         if (result.refused) hooks->refused(hooks->data);
     }
+    if (!renewer->closed && given_up) hooks->given_up(hooks->data);
     result_clear(&result);
 }
 
@@ -251,6 +254,15 @@ static void close_parts(struct renewer *renewer)
     uv_close((uv_handle_t *)&renewer->instructed, NULL);
 }
 
+static void give_up(struct renewer *renewer)
+{
+    if (renewer->holder == NULL || !lease_holder_give_up(g_steal_pointer(&renewer->holder))) return;
+    g_mutex_lock(&renewer->mutex);
+    renewer->given_up = true;
+    g_mutex_unlock(&renewer->mutex);
+    uv_async_send(&renewer->notified);
+}
+
 static void on_instruction(uv_async_t *async)
 {
     struct renewer *renewer = async->data;
@@ -268,7 +280,7 @@ static void on_instruction(uv_async_t *async)
     g_free(instruction.start);
     if (renewer->leaving) {
         stop(renewer);
-        lease_holder_give_up(g_steal_pointer(&renewer->holder));
+        give_up(renewer);
     } else if (instruction.given) {
         stop(renewer);
         renewer->session = instruction.session;

@@ -23,6 +23,8 @@ struct renewer_hooks {
     void (*granted)(const Brood__LeaseGrant *grant, const char *server, void *data);
     void (*refused)(void *data); /* the session is over, and is no longer renewed */
     void (*failed)(const char *server, const char *why, void *data); /* it is tried again */
+    /* After renewer_leave: no later agent can continue the lease. Not called if that has failed. */
+    void (*given_up)(void *data);
 };
 
 struct renewer;

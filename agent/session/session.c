@@ -49,6 +49,7 @@ struct session {
     enum leave_stage leave_sent;         /* what the last report has said */
     enum leave_stage leave_acknowledged; /* what the leader knows */
     bool awaits_announcement;            /* hooks.announced is still to be called */
+    bool lease_given_up;                 /* no later agent can continue it */
     bool report_failed;                  /* the last one: it waits for another try */
 };
 
@@ -268,6 +269,9 @@ static void reported(struct session *session, uint64_t index)
 
 static bool has_report(const struct session *session)
 {
+    /* The leader takes a node that has left for one that vouches for nobody. That would be false if
+     * this agent died after the report, and the next one inherited the lease. */
+    if (session->leave == LEAVE_FINAL && !session->lease_given_up) return false;
     return session->leave != session->leave_acknowledged || reports_ready(session->reports);
 }
 
@@ -349,7 +353,6 @@ void session_leave(struct session *session, uint64_t limit_ms)
      * which would make us register again. */
     renewer_leave(session->renewer);
     deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
-    session_report(session, 0);
 }
 
 /* ---------------------------------------------------------------- the lease */
@@ -396,6 +399,13 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
 static void on_refused(void *data)
 {
     session_lost(data, "a renewal was refused");
+}
+
+static void on_given_up(void *data)
+{
+    struct session *session = data;
+    session->lease_given_up = true;
+    session_report(session, 0);
 }
 
 static void on_renewal_failed(const char *server, const char *why, void *data)
@@ -548,8 +558,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
                              GError **error)
 {
     struct session *session = g_new0(struct session, 1);
-    const struct renewer_hooks renewer_hooks = {session, on_lease, on_granted, on_refused,
-                                                on_renewal_failed};
+    const struct renewer_hooks renewer_hooks = {session,    on_lease,          on_granted,
+                                                on_refused, on_renewal_failed, on_given_up};
     session->loop = loop;
     session->node = g_strdup(node);
     session->reports = reports;

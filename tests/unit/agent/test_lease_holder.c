@@ -348,7 +348,7 @@ START_TEST(a_lease_that_was_given_up_is_not_continued)
 {
     open_holder(a, NULL);
     grant(a, 0, LEASE_MS);
-    lease_holder_give_up(a->holder);
+    ck_assert(lease_holder_give_up(a->holder));
     a->view.message = read_warden(a);
     ck_assert_uint_eq(a->view.message.end_ms, a->view.lease.end_ms); /* the fence stays */
     open_holder(a, NULL);

@@ -6,6 +6,8 @@
 #include "tests/unit/agent/fake_server.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 /* How the fake control plane responds, and what it has received. */
 struct control_plane {
@@ -26,7 +28,8 @@ static uv_loop_t loop;
 static struct control_plane plane;
 static struct session *session;
 static struct reports *reports;
-static GString *hook_log; /* what the hooks were called with */
+static int lease_sockets[2]; /* the agent's and the warden's */
+static GString *hook_log;    /* what the hooks were called with */
 static uint64_t lease_end_ms, first_lease_end_ms;
 static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
@@ -195,7 +198,8 @@ static void open_session(const char *servers)
     struct session_hooks hooks = {
         NULL,           describe, on_registered, on_lease,        on_assignments,
         on_ended_known, on_left,  on_servers,    warden_has_read, on_announced};
-    session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
+    session =
+        session_open(&loop, servers, NULL, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
     session_start(session, &(struct warden_lease){.end_ms = 0}, listen, NULL);
@@ -207,6 +211,7 @@ static void set_up(void)
     plane = (struct control_plane){.first_index = 7};
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_sockets), 0);
     hook_log = g_string_new(NULL);
     lease_end_ms = first_lease_end_ms = unread = 0;
     lease_ms = 4000;
@@ -220,6 +225,7 @@ static void tear_down(void)
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     fake_server_close(plane.server);
     reports_free(reports);
+    close(lease_sockets[0]), close(lease_sockets[1]);
     g_string_free(hook_log, TRUE);
     g_free(plane.last_report);
 }
@@ -598,6 +604,18 @@ START_TEST(nothing_follows_a_leave)
 }
 END_TEST
 
+START_TEST(a_leave_is_not_reported_while_the_warden_keeps_the_lease_for_the_next_agent)
+{
+    open_session(fake_server_address(plane.server));
+    UNTIL(logged("all 7") && lease_end_ms != 0);
+    while (send(lease_sockets[0], "x", 1, MSG_DONTWAIT) == 1) {}
+    session_leave(session, 500);
+    UNTIL(logged("left "));
+    ck_assert(logged("left 0"));
+    ck_assert_uint_eq(plane.leavings, 0);
+}
+END_TEST
+
 START_TEST(an_unacknowledged_leave_ends_at_its_limit)
 {
     open_session("127.0.0.1:1");
@@ -648,6 +666,8 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_report_that_times_out_goes_to_the_server_that_grants_the_lease);
     tcase_add_test(servers, a_leave_is_the_last_word);
     tcase_add_test(servers, nothing_follows_a_leave);
+    tcase_add_test(servers,
+                   a_leave_is_not_reported_while_the_warden_keeps_the_lease_for_the_next_agent);
     tcase_add_test(servers, an_unacknowledged_leave_ends_at_its_limit);
     tcase_add_test(servers, a_list_of_servers_must_make_sense);
     suite_add_tcase(suite, servers);
