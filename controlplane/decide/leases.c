@@ -11,6 +11,7 @@ struct lease {
     char *node;
     uint64_t session, granted_ms;
     uint64_t heard_ms;        /* the last renewal that this leader saw, or 0 */
+    uint64_t alive_ms;        /* the latest time at which one of those can have been sent */
     uint64_t duration_ms;     /* from granted_ms */
     uint64_t silent_after_ms; /* likewise, by the terms that the node holds */
     uint64_t outage_from_ms;  /* as granted_ms, but not moved by a pause of this process */
@@ -166,7 +167,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
         g_hash_table_insert(leases->by_node, lease->node, lease);
     }
     if (lease->session != session) {
-        lease->heard_ms = lease->applied_version = lease->isolated_ms = 0;
+        lease->heard_ms = lease->alive_ms = lease->applied_version = lease->isolated_ms = 0;
         lease->stall = (struct agent_stall){.stalled_ms = 0};
         lease->reports_pending = false;
     }
@@ -215,6 +216,19 @@ static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t wal
     return MIN(terms->maintenance_until - wall_ms, (uint64_t)terms->maintenance_ms);
 }
 
+/* The latest time at which the agent can have sent the renewal, which may have waited in the
+ * network or in a paused server. The grant whose stamp it cites arrived within the timeout of a
+ * request, T/10. */
+static uint64_t latest_sent_ms(const struct leases *leases, const struct lease_renewal *renewal,
+                               uint64_t term, uint64_t now_ms)
+{
+    const Brood__WitnessReport *report = &renewal->witness;
+    if (report->term != term) return now_ms;
+    uint64_t since_ms =
+        (uint64_t)leases->terms->longest->lease_ms / 10 + MIN(report->since_stamp_ms, now_ms);
+    return MIN(MIN(report->stamp_ms, now_ms) + clock_drift_max_ms(since_ms), now_ms);
+}
+
 /* Requests may overtake each other, so older information never replaces newer. */
 static void note_renewal(struct lease *lease, const struct lease_renewal *renewal, uint64_t term,
                          uint64_t now_ms)
@@ -237,6 +251,7 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
         (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, wall_ms);
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
     note_renewal(lease, renewal, term, now_ms);
+    lease->alive_ms = MAX(lease->alive_ms, latest_sent_ms(leases, renewal, term, now_ms));
     watch_staleness(leases, lease);
     bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
     if (has_terms) lease->silent_after_ms = silent_after_ms(terms);
@@ -405,7 +420,7 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
     const struct lease *lease = find(leases, node);
     if (lease == NULL || lease->session != session) return false;
     if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
-    return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;
+    return within_ms > 0 && now_ms < lease->alive_ms + (uint64_t)within_ms;
 }
 
 void leases_tick(struct leases *leases, uint64_t now_ms)

@@ -85,8 +85,8 @@ enum node_reports leases_node_reports(const struct leases *leases, const char *n
 /* When the last grant has expired, including all margins; 0 if the session is unknown. */
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
 
-/* Whether the agent may have renewed within the last `within_ms`. A new leader that has seen no
- * renewal yet assumes so until the lease turns silent. */
+/* Whether a renewal that this leader has seen may have been sent within the last `within_ms`. A new
+ * leader that has seen none yet assumes so for half a lease. */
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
                            int64_t within_ms, uint64_t now_ms);
 

@@ -25,8 +25,9 @@ void node_settle_children(struct state *state, const char *node, bool newly_lost
 enum relation {
     RELATION_SUCCESSOR, /* the same agent or its replacement: it knows all that runs */
     RELATION_NONE,
-    RELATION_COPY,  /* same id, but not a later start from the same data directory */
-    RELATION_CLONE, /* a later start, but on another machine or at the same time */
+    RELATION_COPY,            /* same id, but not a later start from the same data directory */
+    RELATION_CLONE,           /* a later start, but on another machine */
+    RELATION_CLONE_OR_REBOOT, /* a later start, but the former may have been alive after the boot */
 };
 
 static bool comes_after(const struct node_record *node,
@@ -54,7 +55,8 @@ static enum relation relation_of(const struct state *state, const struct node_re
                         g_strcmp0(node->registration->machine, registration->machine) == 0;
     /* No agent renews the session that a recovery assigns. */
     bool heard = command->heard_since_boot && !state_node_is_awaited(state, node);
-    return same_machine && !heard ? RELATION_SUCCESSOR : RELATION_CLONE;
+    if (!same_machine) return RELATION_CLONE;
+    return heard ? RELATION_CLONE_OR_REBOOT : RELATION_SUCCESSOR;
 }
 
 static const char *relation_text(enum relation relation)
@@ -68,6 +70,9 @@ static const char *relation_text(enum relation relation)
     case RELATION_CLONE:
         return "this agent holds the name on another machine: one of the two has a copy of its "
                "data directory";
+    case RELATION_CLONE_OR_REBOOT:
+        return "this agent was heard after this machine had booted, so it may hold the name on "
+               "another machine";
     }
     return "another agent holds the name";
 }
@@ -87,13 +92,13 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
     if (relation == RELATION_SUCCESSOR) return true;
     if (node->state != BROOD__NODE_STATE__NODE_LOST &&
         node->state != BROOD__NODE_STATE__NODE_LEFT) {
+        g_autofree char *advice = g_strdup_printf(
+            "; if no other machine runs that agent, run 'brood nodes confirm-dead %s'", node->name);
         return fault_set(
             &result->fault, FAULT_EXISTS, relation == RELATION_NONE ? "/id" : "/instance",
             "%s (node '%s', id %s, at %s), and its lease may still run%s", relation_text(relation),
             node->name, node->registration->id, node->registration->address,
-            node->state == BROOD__NODE_STATE__NODE_SILENT
-                ? "; if it is dead, run 'brood nodes confirm-dead'"
-                : "");
+            node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
     }
     if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
         return fault_set(&result->fault, FAULT_EXISTS,

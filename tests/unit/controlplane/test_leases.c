@@ -126,6 +126,22 @@ START_TEST(after_an_election_an_agent_may_have_been_heard_until_its_lease_is_sil
 }
 END_TEST
 
+/* The node has rebooted while its last renewal waited for a paused server. */
+START_TEST(a_delayed_renewal_is_no_sign_of_a_clone)
+{
+    struct lease_renewal delayed = renewal_of('x', 0);
+    delayed.witness.since_stamp_ms = 500;
+    now_ms += 30000;
+    renew(delayed);
+    int64_t since_sent_ms = 30000 - 1530; /* at least: (T/10 + 500) and the drift */
+    ck_assert(!leases_may_have_heard(leases, "x", SESSION, since_sent_ms, now_ms));
+    ck_assert(leases_may_have_heard(leases, "x", SESSION, since_sent_ms + 1, now_ms));
+    delayed.witness.term = TERM - 1; /* the stamp is of another leader's clock */
+    renew(delayed);
+    ck_assert(leases_may_have_heard(leases, "x", SESSION, 1, now_ms));
+}
+END_TEST
+
 START_TEST(a_lease_that_was_called_over_does_not_come_back_to_life)
 {
     leases_grant(leases, "x", SESSION, now_ms);
@@ -492,6 +508,7 @@ int main(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_lease_is_over_only_after_the_agents_own_end);
     tcase_add_test(tests, after_an_election_an_agent_may_have_been_heard_until_its_lease_is_silent);
+    tcase_add_test(tests, a_delayed_renewal_is_no_sign_of_a_clone);
     tcase_add_test(tests, a_lease_that_was_called_over_does_not_come_back_to_life);
     tcase_add_test(tests, a_clock_that_jumped_takes_nobodys_lease);
     tcase_add_test(tests, a_loop_that_waits_for_a_commit_lengthens_nobodys_lease);

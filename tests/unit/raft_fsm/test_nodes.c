@@ -1,3 +1,4 @@
+#include "base/message.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -257,6 +258,20 @@ START_TEST(a_clone_on_another_machine_is_no_reboot)
     ck_assert_ptr_nonnull(strstr(result.fault.detail, "on another machine"));
     apply_result_clear(&result);
     ck_assert_str_eq(state_child(state, "web")->node, "n1");
+}
+END_TEST
+
+START_TEST(a_reboot_that_is_taken_for_a_clone_is_told_the_remedy)
+{
+    run_start("web");
+    apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__SILENT));
+    Brood__Command *reboot = start_of("m", "boot-2", "b", "a");
+    reboot->register_node->has_heard_since_boot = reboot->register_node->heard_since_boot = true;
+    struct apply_result result = apply(state, message_copy(&reboot->base));
+    ck_assert_ptr_nonnull(strstr(result.fault.detail, "run 'brood nodes confirm-dead n1'"));
+    apply_result_clear(&result);
+    apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
+    ck_assert_int_eq(apply_code(state, reboot), FAULT_NONE);
 }
 END_TEST
 
@@ -564,6 +579,7 @@ Suite *suite_nodes(void)
     tcase_add_test(tests, a_copy_of_an_agent_is_refused_while_the_first_may_live);
     tcase_add_test(tests, a_registration_from_before_a_reboot_displaces_nothing);
     tcase_add_test(tests, a_clone_on_another_machine_is_no_reboot);
+    tcase_add_test(tests, a_reboot_that_is_taken_for_a_clone_is_told_the_remedy);
     tcase_add_test(tests, what_a_lost_agent_may_hold_keeps_its_name_from_a_clone);
     tcase_add_test(tests, who_confirmed_a_death_stands_in_the_events);
     tcase_add_test(tests, what_cannot_be_killed_is_told);
