@@ -9,6 +9,9 @@
 
 #define TIMEOUT_DEFAULT_MS 30000
 #define POLL_MS 100
+#define MINUTE_MS 60000
+#define HOUR_MS (60 * MINUTE_MS)
+#define DAY_MS (24 * HOUR_MS)
 
 static struct {
     int64_t lease_ms, max_outage_ms, maintenance_ms; /* -1: not given */
@@ -102,6 +105,14 @@ static int run_cluster_set(const struct invocation *call)
     Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
     if (options.lease_ms < 0 && options.max_outage_ms < 0)
         return command_fail(EXIT_USAGE, "give --lease or --max-outage");
+    if (options.lease_ms >= 0 &&
+        (options.lease_ms < LIMIT_LEASE_MIN_MS || options.lease_ms > LIMIT_LEASE_MAX_MS)) {
+        return command_fail(EXIT_USAGE, "--lease must be between %ds and %dm",
+                            LIMIT_LEASE_MIN_MS / 1000, LIMIT_LEASE_MAX_MS / MINUTE_MS);
+    }
+    if (options.max_outage_ms > LIMIT_OUTAGE_MAX_MS)
+        return command_fail(EXIT_USAGE, "--max-outage must be at most %dd",
+                            LIMIT_OUTAGE_MAX_MS / DAY_MS);
     if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
     if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
     return change(call->api, &patch, print_settings);
@@ -146,6 +157,9 @@ static int run_maintenance(const struct invocation *call)
         return command_fail(EXIT_USAGE, "maintenance '%s': on or off is expected", verb);
     if (on && options.maintenance_ms <= 0)
         return command_fail(EXIT_USAGE, "maintenance on needs a duration, such as --for 30m");
+    if (on && options.maintenance_ms > LIMIT_MAINTENANCE_MS)
+        return command_fail(EXIT_USAGE, "--for must be at most %dh",
+                            LIMIT_MAINTENANCE_MS / HOUR_MS);
     if (!on && options.maintenance_ms >= 0)
         return command_fail(EXIT_USAGE, "--for applies only to 'maintenance on'");
     if (verb == NULL) {

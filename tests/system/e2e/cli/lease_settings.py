@@ -45,6 +45,14 @@ def the_lease_settings_change_on_a_running_cluster(cluster):
         expect_equal(problem["field"], f"/{field}", "the field of the error")
     expect_equal(settings(cluster)["lease_ms"], cluster.lease_ms, "the lease after refusals")
     run(cluster, "cluster", "set", code=USAGE)
+    for command, error in (
+        ("cluster set --lease 1s", "--lease must be between 2s and 5m"),
+        ("cluster set --lease 6m", "--lease must be between 2s and 5m"),
+        ("cluster set --max-outage 8d", "--max-outage must be at most 7d"),
+        ("maintenance on --for 25h", "--for must be at most 24h"),
+    ):
+        said = run(cluster, *command.split(), code=USAGE)
+        expect(error in said, said)
 
     run(cluster, "cluster", "set", "--lease", "200s")
     expect(local_status(cluster, "n2")["lease"]["remaining_ms"] > 100000, "n2 has the short lease")
