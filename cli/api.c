@@ -377,7 +377,10 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
         if (wait_ms > 0) {
             bool patient = request->outlasts_outage || is_transient_conflict(request, response);
             if (!any_responded && !request->outlasts_outage) return perhaps_done;
-            if (monotonic_ms() - started > (patient ? RESTART_MS : RETRY_MS)) return perhaps_done;
+            int64_t end_ms = started + (patient ? RESTART_MS : RETRY_MS);
+            if (is_transient_conflict(request, response) && request->conflict_deadline_ms != 0)
+                end_ms = request->conflict_deadline_ms;
+            if (monotonic_ms() > end_ms) return perhaps_done;
             any_responded = false;
             api_sleep(api, wait_ms);
         }

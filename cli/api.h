@@ -57,7 +57,8 @@ struct api_request {
     const char *const *headers;     /* may be NULL */
     bool once;                      /* a POST that may have been received is not repeated */
     bool outlasts_outage;           /* keep trying for 30 s, even while no server is reachable */
-    bool retries_conflict;          /* retry a 409 that is `retryable`, for 30 s */
+    bool retries_conflict;          /* retry a 409 that is `retryable`, for 30 s … */
+    int64_t conflict_deadline_ms;   /* … or until this time of monotonic_ms, unless it is 0 */
     uint64_t wait_ms; /* how long the server may take beyond the usual: a blocking query's limit */
 };
 /* Replaces `response`, which is zeroed or an earlier one; the caller clears it. True when

@@ -56,7 +56,12 @@ static bool put_child(struct api *api, const cJSON *spec, struct api_response *r
                                   .path = query,
                                   .body = body,
                                   .retries_conflict = !options.dry_run};
-    return api_send(api, &request, response);
+    if (options.timeout_ms < 0) return api_send(api, &request, response);
+    /* The wait for a name that is being removed counts towards --timeout. */
+    request.conflict_deadline_ms = monotonic_ms() + options.timeout_ms;
+    bool sent = api_send(api, &request, response);
+    options.timeout_ms = MAX(request.conflict_deadline_ms - monotonic_ms(), 0);
+    return sent;
 }
 
 /* The child as it was before this command. */

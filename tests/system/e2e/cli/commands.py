@@ -327,6 +327,21 @@ def following_commands_tell_what_happens(cluster):
             process.wait()
 
 
+@scenario(servers=1, agents=1, seconds=60)
+def run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
+    stubborn = ["/bin/sh", "-c", "trap '' TERM; exec sleep 100000"]
+    check(cluster, DONE, "run", "web", "--shutdown", "10m", "--", *stubborn)
+    pid = cluster.child("web")["pid"]
+    cluster.api("DELETE", "/v1/children/web", status=(202,))
+    began = time.monotonic()
+    refused = cluster.run("run", "web", "--timeout", "1s", "--", *stubborn, timeout=45)
+    took = time.monotonic() - began
+    os.kill(pid, signal.SIGKILL)
+    expect_equal(refused.returncode, CONFLICT, refused.stderr)
+    expect("being removed" in refused.stderr, refused.stderr)
+    expect(1 <= took < 15, f"it gave up after {took:.1f} s")
+
+
 @scenario(servers=1, agents=1)
 def a_lower_count_names_the_children_that_it_leaves_running(cluster):
     for name, fields in (("alone", {}), ("owned", {"supervisor": "owner"})):
