@@ -1742,7 +1742,7 @@ paths:
       operationId: confirmNodeDead
       tags: ["nodes"]
       summary: "Confirm that no process is running on a node any more"
-      description: "The node’s children, including those with the policy `hold`, start elsewhere immediately. If you are wrong, a name may run twice. The `confirmed_dead` event and the node’s reason record who confirmed it and why."
+      description: "The node’s children, including those with the policy `hold`, start elsewhere immediately. If you are wrong, a name may run twice. The `confirmed_dead` event and the node’s reason record who confirmed it and why. It is refused (409) while the node renews its lease, even if it is `silent` because its agent hangs."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}

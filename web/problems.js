@@ -102,7 +102,7 @@ function nodeProblems(store) {
     const moved = node.children > 0 ? '; then its children are moved' : '';
     if (node.state === 'silent') {
       const left = node.lease_remaining_ms > 0
-          ? ` Its lease runs for another ${formatDuration(node.lease_remaining_ms)}${moved}.`
+          ? ` Unless renewed, its lease ends in ${formatDuration(node.lease_remaining_ms)}${moved}.`
           : '';
       found.push(problem(key, 'warn', 80, node.name, `Node ${node.name} is silent`,
           sentence(node.reason || 'It has not renewed its lease') + held + left,

@@ -292,6 +292,14 @@ enum node_reports leases_node_reports(const struct leases *leases, const char *n
     return lease->assumed || lease->reports_pending ? NODE_REPORTS_AWAITED : NODE_REPORTS_CURRENT;
 }
 
+bool leases_is_renewing(const struct leases *leases, const char *node, uint64_t session,
+                        uint64_t now_ms)
+{
+    const struct lease *lease = find(leases, node);
+    return lease != NULL && lease->session == session && lease->heard_ms != 0 &&
+           now_ms < lease->heard_ms + lease->silent_after_ms;
+}
+
 bool agent_stall_hangs(const struct agent_stall *stall)
 {
     return stall != NULL && stall->stalled_ms >= AGENT_HANGS_MS;

@@ -82,6 +82,11 @@ enum node_reports {
 enum node_reports leases_node_reports(const struct leases *leases, const char *node,
                                       uint64_t now_ms);
 
+/* Whether this leader has seen a renewal of the session within about half a lease. The node is then
+ * alive, even if it is silent because of its reports. */
+bool leases_is_renewing(const struct leases *leases, const char *node, uint64_t session,
+                        uint64_t now_ms);
+
 /* When the last grant has expired, including all margins; 0 if the session is unknown. */
 uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t session);
 

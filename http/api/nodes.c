@@ -1,4 +1,5 @@
 /* nodes.c — nodes: list, read, label, drain, confirm dead, rebalance. */
+#include "base/clock.h"
 #include "base/message.h"
 #include "controlplane/decide/rebalance.h"
 #include "http/api/handlers.h"
@@ -158,6 +159,23 @@ static bool check_text(struct request *request, const char *field, const char *t
                             LIMIT_TEXT_BYTES);
 }
 
+/* The state machine refuses a node that is ready. Only the leader knows that a silent one is alive.
+ */
+static bool check_not_renewing(struct request *request)
+{
+    struct controlplane *plane = request->thread->plane;
+    const struct node_record *node =
+        state_node(shared_state_read(plane->state), request->arguments[0]);
+    bool renews = node != NULL && node->state == BROOD__NODE_STATE__NODE_SILENT &&
+                  leases_is_renewing(leader_loop_leases(plane->leader), node->name, node->session,
+                                     clock_boot_ms());
+    shared_state_done(plane->state);
+    if (!renews) return true;
+    return response_problem(request, FAULT_CONFLICT, "",
+                            "node '%s' is alive: its agent renews its lease",
+                            request->arguments[0]);
+}
+
 void nodes_confirm_dead(struct request *request)
 {
     Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
@@ -165,7 +183,8 @@ void nodes_confirm_dead(struct request *request)
         request_decode(request, &brood__confirm_dead_request__descriptor);
 
     if (body == NULL) return;
-    if (check_text(request, "/by", body->by) && check_text(request, "/reason", body->reason)) {
+    if (check_text(request, "/by", body->by) && check_text(request, "/reason", body->reason) &&
+        check_not_renewing(request)) {
         command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
         command.confirmed = body;
         change(request, &command);

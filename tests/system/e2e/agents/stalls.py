@@ -63,6 +63,7 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         )
         expect_equal(cluster.node(name)["state"], "silent", "the node's state")
         expect_equal(cluster.child("web")["state"], "unknown", "a child that nobody watches")
+        cluster.api("POST", f"/v1/nodes/{name}/confirm-dead", {}, status=(409,))
     wait_until(
         "the node is ready again",
         lambda: cluster.node(name)["state"] == "ready",
