@@ -113,7 +113,8 @@ static void note_response(struct lease_holder *holder, unsigned slot, uint64_t s
         return;
     }
     if (!holder->in_outage)
-        g_warning("no leader renews the lease; witnesses extend it, and children keep running");
+        g_warning(
+            "no leader is renewing the lease; witnesses extend it, and children keep running");
     holder->in_outage = true;
     trace_note(TRACE_LEASE, "vouched left_ms=%lld", (long long)(holder->lease.end_ms - now_ms));
     publish(holder);
@@ -255,11 +256,12 @@ void lease_holder_close(struct lease_holder *holder)
     deadline_close_and_free(&holder->timer);
 }
 
-void lease_holder_give_up(struct lease_holder *holder)
+bool lease_holder_give_up(struct lease_holder *holder)
 {
-    if (holder != NULL && holder->terms != NULL) {
-        struct warden_lease message = message_without_note(&holder->lease);
-        warden_send_lease(holder->options.warden, &message);
-    }
+    /* The warden reads all of an agent's messages before it starts the next agent. */
+    struct warden_lease message = message_without_note(&holder->lease);
+    bool given_up = holder->terms == NULL || warden_send_lease(holder->options.warden, &message) ||
+                    warden_is_gone(holder->options.warden);
     lease_holder_close(holder);
+    return given_up;
 }

@@ -62,8 +62,8 @@ struct renewer {
     struct instruction instruction;
     struct result result;
     struct lease_view view;
-    bool view_changed;
-    atomic_bool leaving;
+    bool view_changed, given_up;
+    atomic_bool leaving, reports_pending;
     struct pulse pulse; /* of the owner's loop */
 };
 
@@ -116,6 +116,8 @@ static void on_notified(uv_async_t *async)
     struct lease lease = renewer->view.lease;
     bool lease_changed = renewer->view_changed;
     renewer->view_changed = false;
+    bool given_up = renewer->given_up;
+    renewer->given_up = false;
     pulse_pong(&renewer->pulse);
     g_mutex_unlock(&renewer->mutex);
     if (!renewer->closed && lease_changed) hooks->lease(&lease, hooks->data);
@@ -124,6 +126,7 @@ static void on_notified(uv_async_t *async)
         if (result.failed != NULL) hooks->failed(result.server, result.failed, hooks->data);
         if (result.refused) hooks->refused(hooks->data);
     }
+    if (!renewer->closed && given_up) hooks->given_up(hooks->data);
     result_clear(&result);
 }
 
@@ -229,6 +232,7 @@ static void send_renewal(void *data)
     char waits_for[WAITS_TEXT_SIZE];
     MESSAGE_SET(&request, session, renewer->session);
     add_pulse(renewer, &request);
+    request.has_reports_pending = request.reports_pending = renewer->reports_pending;
     request.waited_ms = (int64_t)waits_longest(waits_for);
     request.has_waited_ms = request.waited_ms >= REPORTED_STALL_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
@@ -250,6 +254,15 @@ static void close_parts(struct renewer *renewer)
     uv_close((uv_handle_t *)&renewer->instructed, NULL);
 }
 
+static void give_up(struct renewer *renewer)
+{
+    if (renewer->holder == NULL || !lease_holder_give_up(g_steal_pointer(&renewer->holder))) return;
+    g_mutex_lock(&renewer->mutex);
+    renewer->given_up = true;
+    g_mutex_unlock(&renewer->mutex);
+    uv_async_send(&renewer->notified);
+}
+
 static void on_instruction(uv_async_t *async)
 {
     struct renewer *renewer = async->data;
@@ -267,7 +280,7 @@ static void on_instruction(uv_async_t *async)
     g_free(instruction.start);
     if (renewer->leaving) {
         stop(renewer);
-        lease_holder_give_up(g_steal_pointer(&renewer->holder));
+        give_up(renewer);
     } else if (instruction.given) {
         stop(renewer);
         renewer->session = instruction.session;
@@ -324,6 +337,11 @@ void renewer_leave(struct renewer *renewer)
 {
     renewer->leaving = true;
     renewer_stop(renewer);
+}
+
+void renewer_set_reports_pending(struct renewer *renewer, bool pending)
+{
+    renewer->reports_pending = pending;
 }
 
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count)

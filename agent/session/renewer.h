@@ -23,6 +23,8 @@ struct renewer_hooks {
     void (*granted)(const Brood__LeaseGrant *grant, const char *server, void *data);
     void (*refused)(void *data); /* the session is over, and is no longer renewed */
     void (*failed)(const char *server, const char *why, void *data); /* it is tried again */
+    /* After renewer_leave: no later agent can continue the lease. Not called if that has failed. */
+    void (*given_up)(void *data);
 };
 
 struct renewer;
@@ -44,6 +46,9 @@ void renewer_begin(struct renewer *renewer, uint64_t session, uint64_t lease_ms)
 void renewer_stop(struct renewer *renewer);
 /* Gives the lease up for good. Once this returns, the node vouches for nobody. */
 void renewer_leave(struct renewer *renewer);
+/* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader
+ * then keeps a silent node's children `unknown`. */
+void renewer_set_reports_pending(struct renewer *renewer, bool pending);
 /* The newest state of the lease, which the hook may not have reported yet. */
 struct lease_view renewer_view(struct renewer *renewer);
 /* Replaces the list of servers, as endpoints_update does. */

@@ -49,6 +49,7 @@ struct session {
     enum leave_stage leave_sent;         /* what the last report has said */
     enum leave_stage leave_acknowledged; /* what the leader knows */
     bool awaits_announcement;            /* hooks.announced is still to be called */
+    bool lease_given_up;                 /* no later agent can continue it */
     bool report_failed;                  /* the last one: it waits for another try */
 };
 
@@ -261,12 +262,16 @@ static void reported(struct session *session, uint64_t index)
     if (index > session->min_index) session->min_index = index;
     session->leave_acknowledged = session->leave_sent;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
+    renewer_set_reports_pending(session->renewer, !reports_idle(session->reports));
     if (session->awaits_announcement && session->leave_acknowledged == LEAVE_ANNOUNCED)
         session_finish_announcement(session);
 }
 
 static bool has_report(const struct session *session)
 {
+    /* The leader takes a node that has left for one that vouches for nobody. That would be false if
+     * this agent died after the report, and the next one inherited the lease. */
+    if (session->leave == LEAVE_FINAL && !session->lease_given_up) return false;
     return session->leave != session->leave_acknowledged || reports_ready(session->reports);
 }
 
@@ -325,6 +330,7 @@ static void session_send_reports(void *data)
 void session_report(struct session *session, uint64_t wait_ms)
 {
     uint64_t due_ms = clock_boot_ms() + wait_ms;
+    renewer_set_reports_pending(session->renewer, !reports_idle(session->reports));
     if (session->reporting.call == NULL) report_by(session, due_ms);
     else if (session->report_due_ms == 0 || due_ms < session->report_due_ms)
         session->report_due_ms = due_ms;
@@ -347,7 +353,6 @@ void session_leave(struct session *session, uint64_t limit_ms)
      * which would make us register again. */
     renewer_leave(session->renewer);
     deadline_set(&session->leave_limit, clock_boot_ms() + limit_ms);
-    session_report(session, 0);
 }
 
 /* ---------------------------------------------------------------- the lease */
@@ -361,9 +366,22 @@ static void try_again(struct session *session)
             request_slot_schedule(slots[i], 0);
 }
 
+/* A report that was sent into a partition would wait for its timeout, and the leader would show
+ * the former states of the children until then. */
+static void resend_report(struct session *session)
+{
+    if (session->reporting.call == NULL) return;
+    request_slot_cancel(&session->reporting);
+    reports_failed(session->reports);
+    request_slot_schedule(&session->reporting, 0);
+}
+
 static void on_lease(const struct lease *lease, void *data)
 {
     struct session *session = data;
+    uint64_t granted_ms = session->lease.granted_ms;
+    if (granted_ms != 0 && lease->granted_ms >= granted_ms + lease->duration_ms / 2)
+        resend_report(session);
     session->lease = *lease;
     session->hooks.lease(lease, session->hooks.data);
 }
@@ -381,6 +399,13 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
 static void on_refused(void *data)
 {
     session_lost(data, "a renewal was refused");
+}
+
+static void on_given_up(void *data)
+{
+    struct session *session = data;
+    session->lease_given_up = true;
+    session_report(session, 0);
 }
 
 static void on_renewal_failed(const char *server, const char *why, void *data)
@@ -533,8 +558,8 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
                              GError **error)
 {
     struct session *session = g_new0(struct session, 1);
-    const struct renewer_hooks renewer_hooks = {session, on_lease, on_granted, on_refused,
-                                                on_renewal_failed};
+    const struct renewer_hooks renewer_hooks = {session,    on_lease,          on_granted,
+                                                on_refused, on_renewal_failed, on_given_up};
     session->loop = loop;
     session->node = g_strdup(node);
     session->reports = reports;

@@ -73,7 +73,7 @@ static bool bind_socket(struct witness_socket *self, struct endpoint *endpoint, 
     setsockopt(self->fd, SOL_SOCKET, SO_RCVBUF, &(int){RECEIVE_BYTES}, sizeof(int));
     bool bound = bind(self->fd, address, endpoint->size) == 0;
     if (!bound && errno == EADDRINUSE) {
-        g_warning("UDP port %u is in use; witnesses will reach this node at another port",
+        g_warning("UDP port %u is in use; using another port for witness traffic",
                   ntohs(*port_of(endpoint)));
         *port_of(endpoint) = 0;
         bound = bind(self->fd, address, endpoint->size) == 0;
@@ -123,7 +123,8 @@ static bool listen_on(struct witness_socket *self, const char *listen, const cha
     int code = resolve(host, port, AF_UNSPEC, AI_PASSIVE, &endpoint);
     if (code != 0)
         return error_set(error, ERROR_FAILED, "resolve '%s': %s", host, gai_strerror(code));
-    if (note != NULL) *port_of(&endpoint) = htons((uint16_t)note->witness_port);
+    if (note != NULL && note->has_witness_port)
+        *port_of(&endpoint) = htons((uint16_t)note->witness_port);
     if (!bind_socket(self, &endpoint, error)) return false;
     if (!address_is_wildcard(listen)) advertise = NULL;
     const char *known = advertise != NULL ? known_address(self, note) : NULL;

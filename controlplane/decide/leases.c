@@ -5,12 +5,15 @@
 #include <glib.h>
 
 #define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stalled */
+#define FIND_LEADER_MIN_MS 1000 /* the least time that an agent gets to find a new leader */
 
 struct lease {
     char *node;
     uint64_t session, granted_ms;
     uint64_t heard_ms;        /* the last renewal that this leader saw, or 0 */
+    uint64_t alive_ms;        /* the latest time at which one of those can have been sent */
     uint64_t duration_ms;     /* from granted_ms */
+    uint64_t silent_after_ms; /* likewise, by the terms that the node holds */
     uint64_t outage_from_ms;  /* as granted_ms, but not moved by a pause of this process */
     uint64_t applied_version; /* of the terms, as the node has reported it; 0: none */
     uint32_t unreachable;     /* slots of that version */
@@ -18,6 +21,7 @@ struct lease {
     struct quiet_period quiet; /* any node may become a witness */
     bool assumed;              /* granted_ms is a precaution, not a sign of life */
     bool over;                 /* leases_each has reported it */
+    bool reports_pending;      /* at the last renewal */
     struct agent_stall stall;
 };
 
@@ -29,7 +33,7 @@ struct leases {
     uint64_t settling_since_ms;      /* as far as this leader knows */
     uint64_t gone_ms[WITNESS_SLOTS]; /* since when the witness is known to be gone; 0: it is not */
     uint64_t ticked_ms;
-    uint64_t first_silence_ms; /* no lease turns silent before */
+    uint64_t first_stale_ms; /* no node's reports turn stale before */
 };
 
 static void lease_free(void *data)
@@ -104,7 +108,7 @@ void leases_clear(struct leases *leases)
     g_hash_table_remove_all(leases->by_node);
     g_ptr_array_set_size(leases->items, 0);
     g_clear_pointer(&leases->terms, message_free);
-    leases->ticked_ms = leases->first_silence_ms = 0;
+    leases->ticked_ms = leases->first_stale_ms = 0;
 }
 
 static struct lease *find(const struct leases *leases, const char *node)
@@ -113,10 +117,30 @@ static struct lease *find(const struct leases *leases, const char *node)
 }
 
 /* Before the node can have begun to stop its children, so that none is shown as running then. */
-static uint64_t silence_ms(const struct leases *leases, const struct lease *lease)
+static uint64_t silent_after_ms(const Brood__LeaseTerms *terms)
 {
-    return lease->granted_ms +
-           (uint64_t)(lease_terms_duration_ms(leases->terms) - leases->terms->lease_ms / 2);
+    return (uint64_t)(lease_terms_duration_ms(terms) - terms->lease_ms / 2);
+}
+
+static uint64_t silence_ms(const struct lease *lease)
+{
+    return lease->granted_ms + lease->silent_after_ms;
+}
+
+/* A node whose lease is assumed may have been dead for the whole of an outage. So it gets only the
+ * time that a live one needs to find the leader and renew, rather than half a lease. */
+static uint64_t stale_ms(const struct leases *leases, const struct lease *lease)
+{
+    if (agent_stall_hangs(&lease->stall)) return 0;
+    if (!lease->assumed) return silence_ms(lease);
+    int64_t due_ms = leases->terms->renew_ms + MAX(leases->terms->lease_ms / 6, FIND_LEADER_MIN_MS);
+    return MIN(lease->granted_ms + (uint64_t)due_ms, silence_ms(lease));
+}
+
+/* Call whenever stale_ms may have become earlier. */
+static void watch_staleness(struct leases *leases, const struct lease *lease)
+{
+    leases->first_stale_ms = MIN(leases->first_stale_ms, stale_ms(leases, lease));
 }
 
 static bool is_acknowledged(const struct leases *leases, const struct lease *lease)
@@ -138,24 +162,30 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
     if (lease == NULL) {
         lease = g_new0(struct lease, 1);
         lease->node = g_strdup(node);
+        lease->silent_after_ms = UINT64_MAX;
         g_ptr_array_add(leases->items, lease);
         g_hash_table_insert(leases->by_node, lease->node, lease);
     }
     if (lease->session != session) {
-        lease->heard_ms = lease->applied_version = lease->isolated_ms = 0;
+        lease->heard_ms = lease->alive_ms = lease->applied_version = lease->isolated_ms = 0;
         lease->stall = (struct agent_stall){.stalled_ms = 0};
+        lease->reports_pending = false;
     }
     lease->session = session;
     lease->over = lease->assumed = false;
     lease->outage_from_ms = now_ms;
+    /* The grant may be lost, so a longer lease counts only once the node has the terms. */
+    lease->silent_after_ms = MIN(lease->silent_after_ms, silent_after_ms(leases->terms));
     restart(lease, now_ms, duration_ms);
-    leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
+    watch_staleness(leases, lease);
     return lease;
 }
 
 void leases_assume(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
 {
-    extend(leases, node, session, now_ms, longest_grant_ms(leases))->assumed = true;
+    struct lease *lease = extend(leases, node, session, now_ms, longest_grant_ms(leases));
+    lease->assumed = true;
+    watch_staleness(leases, lease);
 }
 
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
@@ -169,6 +199,7 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
         .session = request->session,
         .terms_version = request->terms_version,
         .terms_applied = request->terms_applied,
+        .reports_pending = request->reports_pending,
         .unreachable = request->unreachable,
         .stall = {.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms},
     };
@@ -185,12 +216,26 @@ static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t wal
     return MIN(terms->maintenance_until - wall_ms, (uint64_t)terms->maintenance_ms);
 }
 
+/* The latest time at which the agent can have sent the renewal, which may have waited in the
+ * network or in a paused server. The grant whose stamp it cites arrived within the timeout of a
+ * request, T/10. */
+static uint64_t latest_sent_ms(const struct leases *leases, const struct lease_renewal *renewal,
+                               uint64_t term, uint64_t now_ms)
+{
+    const Brood__WitnessReport *report = &renewal->witness;
+    if (report->term != term) return now_ms;
+    uint64_t since_ms =
+        (uint64_t)leases->terms->longest->lease_ms / 10 + MIN(report->since_stamp_ms, now_ms);
+    return MIN(MIN(report->stamp_ms, now_ms) + clock_drift_max_ms(since_ms), now_ms);
+}
+
 /* Requests may overtake each other, so older information never replaces newer. */
 static void note_renewal(struct lease *lease, const struct lease_renewal *renewal, uint64_t term,
                          uint64_t now_ms)
 {
     lease->heard_ms = now_ms;
     lease->stall = renewal->stall;
+    lease->reports_pending = renewal->reports_pending;
     if (renewal->witness.term != term) return;
     struct quiet_period quiet = quiet_period_of(&renewal->witness, now_ms);
     if (quiet.to_ms >= lease->quiet.to_ms) lease->quiet = quiet;
@@ -206,15 +251,19 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
         (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, wall_ms);
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
     note_renewal(lease, renewal, term, now_ms);
+    lease->alive_ms = MAX(lease->alive_ms, latest_sent_ms(leases, renewal, term, now_ms));
+    watch_staleness(leases, lease);
     bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
+    if (has_terms) lease->silent_after_ms = silent_after_ms(terms);
     if (has_terms && renewal->terms_applied) {
         lease->applied_version = terms->version;
         lease->unreachable = renewal->unreachable;
         if (lease_terms_have_quorum(terms, renewal->unreachable)) lease->isolated_ms = 0;
         else if (lease->isolated_ms == 0) lease->isolated_ms = now_ms;
-        /* New terms replace the node's lease, so it holds no longer one. During maintenance it may,
-         * from a leader with another time of day. */
-        if (terms->maintenance_ms == 0) lease->duration_ms = duration_ms;
+        /* New terms replace the node's lease, so it holds none that is longer than they allow. That
+         * is the whole of a maintenance window, since another leader's time of day may differ. */
+        uint64_t allowed_ms = (uint64_t)(lease_terms_duration_ms(terms) + terms->maintenance_ms);
+        lease->duration_ms = MIN(lease->duration_ms, allowed_ms);
     }
 
     Brood__LeaseGrant *grant = message_new(&brood__lease_grant__descriptor);
@@ -234,16 +283,26 @@ const struct agent_stall *leases_stall(const struct leases *leases, const char *
                                                                                 : NULL;
 }
 
-bool leases_has_heard(const struct leases *leases, const char *node, uint64_t session)
+enum node_reports leases_node_reports(const struct leases *leases, const char *node,
+                                      uint64_t now_ms)
 {
     const struct lease *lease = find(leases, node);
-    return lease != NULL && lease->session == session && lease->heard_ms != 0;
+    if (lease == NULL) return NODE_REPORTS_AWAITED;
+    if (now_ms >= stale_ms(leases, lease)) return NODE_REPORTS_STALE;
+    return lease->assumed || lease->reports_pending ? NODE_REPORTS_AWAITED : NODE_REPORTS_CURRENT;
 }
 
-bool leases_is_assumed(const struct leases *leases, const char *node)
+bool leases_is_renewing(const struct leases *leases, const char *node, uint64_t session,
+                        uint64_t now_ms)
 {
     const struct lease *lease = find(leases, node);
-    return lease != NULL && lease->assumed;
+    return lease != NULL && lease->session == session && lease->heard_ms != 0 &&
+           now_ms < lease->heard_ms + lease->silent_after_ms;
+}
+
+bool agent_stall_hangs(const struct agent_stall *stall)
+{
+    return stall != NULL && stall->stalled_ms >= AGENT_HANGS_MS;
 }
 
 char *agent_stall_describe(const struct agent_stall *stall)
@@ -281,9 +340,9 @@ uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t s
     return lease != NULL && lease->session == session ? end_ms(leases, lease) : 0;
 }
 
-static bool is_silent(const struct leases *leases, const struct lease *lease, uint64_t now_ms)
+static bool is_silent(const struct lease *lease, uint64_t now_ms)
 {
-    return now_ms >= silence_ms(leases, lease);
+    return now_ms >= silence_ms(lease);
 }
 
 /* Whether the witnesses of the set that begins at `first_slot` prove that the lease had a gap. */
@@ -328,7 +387,7 @@ static enum lease_state state_of(const struct leases *leases, const struct lease
     if (lease->over) return LEASE_OVER;
     if (now_ms >= end_ms(leases, lease))
         return may_be_vouched(leases, lease, now_ms) ? LEASE_UNCONFIRMED : LEASE_OVER;
-    return is_silent(leases, lease, now_ms) ? LEASE_SILENT : LEASE_RUNS;
+    return is_silent(lease, now_ms) ? LEASE_SILENT : LEASE_RUNS;
 }
 
 bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,
@@ -368,8 +427,8 @@ bool leases_may_have_heard(const struct leases *leases, const char *node, uint64
 {
     const struct lease *lease = find(leases, node);
     if (lease == NULL || lease->session != session) return false;
-    if (lease->heard_ms == 0) return !is_silent(leases, lease, now_ms);
-    return within_ms > 0 && now_ms < lease->heard_ms + (uint64_t)within_ms;
+    if (lease->heard_ms == 0) return !is_silent(lease, now_ms);
+    return within_ms > 0 && now_ms < lease->alive_ms + (uint64_t)within_ms;
 }
 
 void leases_tick(struct leases *leases, uint64_t now_ms)
@@ -381,25 +440,26 @@ void leases_tick(struct leases *leases, uint64_t now_ms)
         if (lease->over) continue;
         restart(lease, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
         lease->assumed = true;
+        watch_staleness(leases, lease);
     }
 }
 
 void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, void *data)
 {
     leases_tick(leases, now_ms);
-    leases->first_silence_ms = UINT64_MAX;
+    leases->first_stale_ms = UINT64_MAX;
     for (guint i = 0; i < leases->items->len; i++) {
         struct lease *lease = g_ptr_array_index(leases->items, i);
         enum lease_state state = state_of(leases, lease, now_ms);
         lease->over = state == LEASE_OVER;
-        leases->first_silence_ms = MIN(leases->first_silence_ms, silence_ms(leases, lease));
+        watch_staleness(leases, lease);
         visit(lease->node, lease->session, state, data);
     }
 }
 
 bool leases_all_run(const struct leases *leases, uint64_t now_ms)
 {
-    return now_ms < leases->first_silence_ms;
+    return now_ms < leases->first_stale_ms;
 }
 
 /* ---- the brake */

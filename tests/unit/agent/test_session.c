@@ -6,6 +6,8 @@
 #include "tests/unit/agent/fake_server.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 /* How the fake control plane responds, and what it has received. */
 struct control_plane {
@@ -26,10 +28,14 @@ static uv_loop_t loop;
 static struct control_plane plane;
 static struct session *session;
 static struct reports *reports;
-static GString *hook_log; /* what the hooks were called with */
+static int lease_sockets[2]; /* the agent's and the warden's */
+static GString *hook_log;    /* what the hooks were called with */
 static uint64_t lease_end_ms, first_lease_end_ms;
 static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
+static _Atomic bool says_pending; /* the last renewal, to any server */
+static _Atomic bool holds_first_report;
+static _Atomic unsigned reports_received;
 
 static struct fake_response respond_with(unsigned status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -72,6 +78,7 @@ static void wait_while(const _Atomic bool *holds)
 static struct fake_response renew(struct control_plane *p, const char *body)
 {
     if (p->first_renewal_ms == 0) p->first_renewal_ms = clock_boot_ms();
+    says_pending = strstr(body, "\"reports_pending\":true") != NULL;
     wait_while(&p->holds_renewals);
     if (refuses(p, p->lease_status)) return respond_with(p->lease_status, "{}");
     p->renewals += 1;
@@ -99,6 +106,7 @@ static struct fake_response assignments(struct control_plane *p)
 
 static struct fake_response report(struct control_plane *p, const char *body)
 {
+    if (reports_received++ == 0) wait_while(&holds_first_report);
     if (refuses(p, p->report_status)) return respond_with(p->report_status, "{}");
     p->reports += 1;
     if (strstr(body, "\"leaving\":true") != NULL) p->leavings += 1;
@@ -190,7 +198,8 @@ static void open_session(const char *servers)
     struct session_hooks hooks = {
         NULL,           describe, on_registered, on_lease,        on_assignments,
         on_ended_known, on_left,  on_servers,    warden_has_read, on_announced};
-    session = session_open(&loop, servers, NULL, NULL, "n1", -1, reports, &hooks, NULL);
+    session =
+        session_open(&loop, servers, NULL, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
     session_start(session, &(struct warden_lease){.end_ms = 0}, listen, NULL);
@@ -202,9 +211,11 @@ static void set_up(void)
     plane = (struct control_plane){.first_index = 7};
     plane.server = fake_server_open(handle, &plane);
     reports = reports_new();
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_sockets), 0);
     hook_log = g_string_new(NULL);
     lease_end_ms = first_lease_end_ms = unread = 0;
     lease_ms = 4000;
+    reports_received = 0;
 }
 
 static void tear_down(void)
@@ -214,6 +225,7 @@ static void tear_down(void)
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     fake_server_close(plane.server);
     reports_free(reports);
+    close(lease_sockets[0]), close(lease_sockets[1]);
     g_string_free(hook_log, TRUE);
     g_free(plane.last_report);
 }
@@ -444,6 +456,43 @@ START_TEST(a_report_that_fails_is_sent_again)
 }
 END_TEST
 
+START_TEST(renewals_say_whether_reports_are_pending)
+{
+    plane.report_status = 503;
+    plane.refusals = UINT_MAX;
+    open_session(fake_server_address(plane.server));
+    UNTIL(lease_end_ms != 0);
+    ck_assert(!says_pending);
+    put("job", true);
+    UNTIL(says_pending);
+    plane.report_status = 0;
+    UNTIL(!says_pending);
+    ck_assert(logged("ended job"));
+}
+END_TEST
+
+START_TEST(a_report_that_was_sent_into_a_partition_is_repeated_with_the_next_grant)
+{
+    struct pair pair;
+    pair_open(&pair, 0);
+    lease_ms = 2000;
+    open_session(pair.servers);
+    UNTIL(lease_end_ms != 0);
+    plane.refusals = pair.second.refusals = UINT_MAX;
+    plane.lease_status = pair.second.lease_status = 503;
+    UNTIL(clock_boot_ms() >= lease_end_ms);
+    holds_first_report = true;
+    uint64_t before_ms = clock_boot_ms();
+    put("job", true);
+    UNTIL(reports_received == 1);
+    plane.lease_status = pair.second.lease_status = 0;
+    UNTIL(logged("ended job"));
+    ck_assert_uint_lt(clock_boot_ms() - before_ms, 1900); /* before the report's timeout */
+    holds_first_report = false;
+    pair_close(&pair);
+}
+END_TEST
+
 START_TEST(a_refused_renewal_begins_a_new_session)
 {
     plane.lease_status = 409;
@@ -555,6 +604,18 @@ START_TEST(nothing_follows_a_leave)
 }
 END_TEST
 
+START_TEST(a_leave_is_not_reported_while_the_warden_keeps_the_lease_for_the_next_agent)
+{
+    open_session(fake_server_address(plane.server));
+    UNTIL(logged("all 7") && lease_end_ms != 0);
+    while (send(lease_sockets[0], "x", 1, MSG_DONTWAIT) == 1) {}
+    session_leave(session, 500);
+    UNTIL(logged("left "));
+    ck_assert(logged("left 0"));
+    ck_assert_uint_eq(plane.leavings, 0);
+}
+END_TEST
+
 START_TEST(an_unacknowledged_leave_ends_at_its_limit)
 {
     open_session("127.0.0.1:1");
@@ -594,6 +655,9 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_server_that_does_not_respond_is_passed_over);
     tcase_add_test(servers, what_is_put_is_reported_and_ends_are_known);
     tcase_add_test(servers, a_report_that_fails_is_sent_again);
+    tcase_add_test(servers, renewals_say_whether_reports_are_pending);
+    tcase_add_test(servers,
+                   a_report_that_was_sent_into_a_partition_is_repeated_with_the_next_grant);
     tcase_add_test(servers, a_refused_renewal_begins_a_new_session);
     tcase_add_test(servers, a_refused_report_begins_a_new_session);
     tcase_add_test(servers, a_response_that_is_older_than_the_registration_is_ignored);
@@ -602,6 +666,8 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_report_that_times_out_goes_to_the_server_that_grants_the_lease);
     tcase_add_test(servers, a_leave_is_the_last_word);
     tcase_add_test(servers, nothing_follows_a_leave);
+    tcase_add_test(servers,
+                   a_leave_is_not_reported_while_the_warden_keeps_the_lease_for_the_next_agent);
     tcase_add_test(servers, an_unacknowledged_leave_ends_at_its_limit);
     tcase_add_test(servers, a_list_of_servers_must_make_sense);
     suite_add_tcase(suite, servers);

@@ -126,6 +126,22 @@ START_TEST(after_an_election_an_agent_may_have_been_heard_until_its_lease_is_sil
 }
 END_TEST
 
+/* The node has rebooted while its last renewal waited for a paused server. */
+START_TEST(a_delayed_renewal_is_no_sign_of_a_clone)
+{
+    struct lease_renewal delayed = renewal_of('x', 0);
+    delayed.witness.since_stamp_ms = 500;
+    now_ms += 30000;
+    renew(delayed);
+    int64_t since_sent_ms = 30000 - 1530; /* at least: (T/10 + 500) and the drift */
+    ck_assert(!leases_may_have_heard(leases, "x", SESSION, since_sent_ms, now_ms));
+    ck_assert(leases_may_have_heard(leases, "x", SESSION, since_sent_ms + 1, now_ms));
+    delayed.witness.term = TERM - 1; /* the stamp is of another leader's clock */
+    renew(delayed);
+    ck_assert(leases_may_have_heard(leases, "x", SESSION, 1, now_ms));
+}
+END_TEST
+
 START_TEST(a_lease_that_was_called_over_does_not_come_back_to_life)
 {
     leases_grant(leases, "x", SESSION, now_ms);
@@ -218,6 +234,21 @@ START_TEST(a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms)
 }
 END_TEST
 
+START_TEST(a_node_turns_silent_by_the_terms_that_it_holds)
+{
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renew(renewal);
+    store(terms_new(_i == 0 ? 2000 : 300000, NULL, NULL));
+    if (_i == 2) renew(renewal); /* the grant with the longer lease is lost */
+    for (; now_ms <= START_MS + 5000; tick("", 0))
+        ck_assert_int_eq(look(), now_ms < START_MS + 5000 ? LEASE_RUNS : LEASE_SILENT);
+    renew(renewal_of('x', 0));
+    for (uint64_t until_ms = now_ms + 6000; now_ms < until_ms;)
+        tick("", 0);
+    ck_assert_int_eq(look(), _i == 0 ? LEASE_OVER : LEASE_RUNS);
+}
+END_TEST
+
 START_TEST(a_new_leader_assumes_the_longest_lease_that_a_node_may_hold)
 {
     Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
@@ -251,6 +282,20 @@ START_TEST(a_grant_covers_the_rest_of_the_maintenance_window)
     store(terms_new(10000, NULL, NULL));
     renew(renewal_of('x', 0));
     ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + OVER_MS);
+}
+END_TEST
+
+START_TEST(a_shorter_maintenance_window_replaces_a_longer_one)
+{
+    for (int64_t window_ms = 5000000; window_ms >= 50000; window_ms /= 100) {
+        Brood__LeaseTerms *terms = terms_new(10000, NULL, NULL);
+        MESSAGE_SET(terms, maintenance_ms, window_ms);
+        MESSAGE_SET(terms, maintenance_until, now_ms + (uint64_t)window_ms);
+        lease_terms_raise_longest(terms);
+        store(terms);
+        renew(renewal_of('x', 0));
+    }
+    ck_assert_uint_eq(leases_end_ms(leases, "x", SESSION), now_ms + 51000 + OVER_MS);
 }
 END_TEST
 
@@ -463,6 +508,7 @@ int main(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_lease_is_over_only_after_the_agents_own_end);
     tcase_add_test(tests, after_an_election_an_agent_may_have_been_heard_until_its_lease_is_silent);
+    tcase_add_test(tests, a_delayed_renewal_is_no_sign_of_a_clone);
     tcase_add_test(tests, a_lease_that_was_called_over_does_not_come_back_to_life);
     tcase_add_test(tests, a_clock_that_jumped_takes_nobodys_lease);
     tcase_add_test(tests, a_loop_that_waits_for_a_commit_lengthens_nobodys_lease);
@@ -470,8 +516,10 @@ int main(void)
     tcase_add_loop_test(tests, a_grant_carries_the_terms_unless_the_node_has_them, 0, 2);
     tcase_add_test(tests, the_first_grants_of_a_cluster_follow_its_settings);
     tcase_add_test(tests, a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms);
+    tcase_add_loop_test(tests, a_node_turns_silent_by_the_terms_that_it_holds, 0, 3);
     tcase_add_test(tests, a_new_leader_assumes_the_longest_lease_that_a_node_may_hold);
     tcase_add_test(tests, a_grant_covers_the_rest_of_the_maintenance_window);
+    tcase_add_test(tests, a_shorter_maintenance_window_replaces_a_longer_one);
     tcase_add_loop_test(tests, a_lease_is_over_only_when_enough_witnesses_have_not_vouched, 0,
                         G_N_ELEMENTS(quorums));
     tcase_add_loop_test(tests, a_witness_that_has_vouched_counts_a_whole_lease_later, 0, 2);

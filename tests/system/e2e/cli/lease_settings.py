@@ -45,6 +45,14 @@ def the_lease_settings_change_on_a_running_cluster(cluster):
         expect_equal(problem["field"], f"/{field}", "the field of the error")
     expect_equal(settings(cluster)["lease_ms"], cluster.lease_ms, "the lease after refusals")
     run(cluster, "cluster", "set", code=USAGE)
+    for command, error in (
+        ("cluster set --lease 1s", "--lease must be between 2s and 5m"),
+        ("cluster set --lease 6m", "--lease must be between 2s and 5m"),
+        ("cluster set --max-outage 8d", "--max-outage must be at most 7d"),
+        ("maintenance on --for 25h", "--for must be at most 24h"),
+    ):
+        said = run(cluster, *command.split(), code=USAGE)
+        expect(error in said, said)
 
     run(cluster, "cluster", "set", "--lease", "200s")
     expect(local_status(cluster, "n2")["lease"]["remaining_ms"] > 100000, "n2 has the short lease")
@@ -141,6 +149,18 @@ def a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     expect("n2, n3, n4" in detail and "confirm-dead" in detail, detail)
     expect_equal(run(cluster, "nodes", "confirm-dead", "n4"), "n4: confirmed dead\n", "output")
     wait_until("it settles", lambda: not settings(cluster)["settling"], 30 * cluster.slow, 0.1)
+
+
+@scenario(closed=True, servers=1, agents=1, seconds=60)
+def a_cluster_that_is_recovered_from_a_maintenance_window_says_why_it_waits(cluster):
+    server = cluster.server(1)
+    run(cluster, "maintenance", "on", "--for", "10m")
+    server.end()
+    call(cluster.brood, "server", "recover", "--data-dir", server.directory, "--yes")
+    server.start()
+    wait_until("the era begins", lambda: settings(cluster)["settling"], 30 * cluster.slow, 0.1)
+    said = [one["detail"] for one in settings(cluster)["warnings"] if one["code"] == "long_lease"]
+    expect(said and "nothing is started for 600 s" in said[0], f"the warnings: {said}")
 
 
 @scenario(closed=True, servers=1, agents=2, lease_ms=4000, seconds=90)
