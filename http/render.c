@@ -150,7 +150,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     Brood__ReloadStatus reload = reload_of(child);
     struct arena arena;
     arena_begin(&arena);
-    Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
+    Brood__ChildSpec *spec = child_unpack_spec(child, child->spec, &arena.allocator);
     g_autoptr(GPtrArray) groups = child_groups(child);
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
     g_autofree Brood__PortEntry **pointers = g_new(Brood__PortEntry *, child->port_count + 1);

@@ -1,6 +1,7 @@
 #include "raft_fsm/access.h"
 
 #include "base/message.h"
+#include "model/limits.h"
 #include "model/spec/spec_privilege.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/rollout.h"
@@ -38,6 +39,14 @@ bool access_child(const Brood__Token *token, Brood__Rule__Right right,
            token_lacks(token, right, "the child", child->name, fault);
 }
 
+bool access_service(const Brood__Token *token, Brood__Rule__Right right,
+                    const struct service_record *service, struct fault *fault)
+{
+    struct subject subject = subject_of(service->name, service->spec, NULL);
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the service", service->name, fault);
+}
+
 static bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
                               struct fault *fault)
 {
@@ -48,6 +57,8 @@ static bool access_registered(const Brood__Token *token, Brood__Rule__Right righ
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                  const char *name, struct fault *fault)
 {
+    const struct service_record *service = state_service(state, name);
+    if (service != NULL && !access_service(token, right, service, fault)) return false;
     const struct child_record *child = state_child(state, name);
     if (child != NULL) return access_child(token, right, child, fault);
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
@@ -97,17 +108,19 @@ static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
            token_lacks(token, right, "the deployment", head->id, fault);
 }
 
-static bool access_step(const struct state *state, const Brood__Token *token,
-                        Brood__Rule__Right right, const struct step *step, struct fault *fault)
+static bool access_change(const struct state *state, const Brood__Token *token,
+                          Brood__Rule__Right right, const struct change *change,
+                          struct fault *fault)
 {
-    const struct spec *spec = step->target != NULL ? step->target : step->before;
-    if (spec == NULL) /* it takes back a child that was new */
-        return access_head(token, right, step->deployment->head, fault);
-    const struct child_record *child = state_child(state, step->name);
-    bool same = child != NULL && child->create_index <= step->deployment->head->modify_index;
-    struct subject subject = subject_of(step->name, spec, same ? child : NULL);
+    const Brood__Deployment *head = change->deployment->head;
+    const struct spec *spec = change->target != NULL ? change->target : change->before;
+    if (spec == NULL) /* it takes back something that was new */
+        return access_head(token, right, head, fault);
+    const struct child_record *child = state_child(state, change->name);
+    bool same = child != NULL && child->create_index <= head->modify_index;
+    struct subject subject = subject_of(change->name, spec, same ? child : NULL);
     return token_allows(token, right, &subject) ||
-           token_lacks(token, right, "the deployment", step->deployment->head->id, fault);
+           token_lacks(token, right, "the deployment", head->id, fault);
 }
 
 bool access_deployment(const struct state *state, const Brood__Token *token,
@@ -115,9 +128,9 @@ bool access_deployment(const struct state *state, const Brood__Token *token,
 {
     const struct deployment *deployment = state_deployment(state, number);
     if (deployment == NULL || token_allows_all(token, right)) return true;
-    for (size_t i = 0; i < deployment->step_count; i++)
-        if (!access_step(state, token, right, &deployment->steps[i], fault)) return false;
-    return deployment->step_count > 0 || access_head(token, right, deployment->head, fault);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        if (!access_change(state, token, right, &deployment->changes[i], fault)) return false;
+    return deployment->change_count > 0 || access_head(token, right, deployment->head, fault);
 }
 
 /* An event does not record its child's groups, so those of now count. */
@@ -132,6 +145,16 @@ static bool access_child_event(const struct state *state, const Brood__Token *to
             access_child(token, READ, child, NULL));
 }
 
+static bool access_service_event(const struct state *state, const Brood__Token *token,
+                                 const struct event *event)
+{
+    const struct service_record *service = state_service(state, event->name);
+    return token_allows(token, READ,
+                        &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
+           (service != NULL && event->index >= service->create_index &&
+            access_service(token, READ, service, NULL));
+}
+
 bool access_event(const struct state *state, const Brood__Token *token, const struct event *event)
 {
     if (token_allows_all(token, event->topic == BROOD__EVENT__TOPIC__TOKEN ? ADMIN : READ))
@@ -140,6 +163,7 @@ bool access_event(const struct state *state, const Brood__Token *token, const st
     case BROOD__EVENT__TOPIC__NODE:
     case BROOD__EVENT__TOPIC__CLUSTER: return true;
     case BROOD__EVENT__TOPIC__CHILD: return access_child_event(state, token, event);
+    case BROOD__EVENT__TOPIC__SERVICE: return access_service_event(state, token, event);
     case BROOD__EVENT__TOPIC__SUPERVISOR: return access_supervisor(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__NAME: return access_registered(token, READ, event->name, NULL);
     case BROOD__EVENT__TOPIC__DEPLOYMENT: {
@@ -191,6 +215,21 @@ static bool may_enter(struct trial *trial, const char *group)
            access_group(trial->state, trial->token, DEPLOY, group, trial->fault);
 }
 
+struct supervised {
+    struct trial *trial;
+    const char *supervisor;
+    bool allowed;
+};
+
+static bool may_change_supervised(const struct service_record *service, void *data)
+{
+    struct supervised *supervised = data;
+    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
+        supervised->allowed =
+            access_service(supervised->trial->token, DEPLOY, service, supervised->trial->fault);
+    return supervised->allowed;
+}
+
 /* Its strategy and its removal reach all of its children. */
 static bool may_change_supervisor(struct trial *trial, const char *name)
 {
@@ -199,8 +238,11 @@ static bool may_change_supervisor(struct trial *trial, const char *name)
     struct search search = {trial->token, DEPLOY, NULL};
     if (state_supervisor(trial->state, name) != NULL)
         state_each_supervised(trial->state, name, find_foreign, &search);
-    return search.foreign == NULL ||
-           access_child(trial->token, DEPLOY, search.foreign, trial->fault);
+    if (search.foreign != NULL)
+        return access_child(trial->token, DEPLOY, search.foreign, trial->fault);
+    struct supervised supervised = {trial, name, true};
+    state_each_service(trial->state, NULL, may_change_supervised, &supervised);
+    return supervised.allowed;
 }
 
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
@@ -218,38 +260,93 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
                      trial->token->name, user, name);
 }
 
-/* The child must be in scope both as it is and as it would be. */
+/* A write would end the rollout, and inherit the secrets that this was to give the name. */
+static bool may_preempt(struct trial *trial, const char *name)
+{
+    const struct change *pending = state_change(trial->state, name);
+    const struct step *step = pending == NULL ? state_step(trial->state, name) : NULL;
+    if (step != NULL) pending = step->change;
+    return pending == NULL || pending->target == NULL ||
+           (access_change(trial->state, trial->token, DEPLOY, pending, trial->fault) &&
+            may_replace(trial, name, pending->target, state_child(trial->state, name)));
+}
+
+/* The service or child of that name, and replicas that still have an earlier spec. */
+static bool may_replace_all(struct trial *trial, const char *name)
+{
+    const struct service_record *service = state_service(trial->state, name);
+    const struct child_record *child = state_child(trial->state, name);
+    if ((child != NULL && !may_replace(trial, name, child->spec, child)) ||
+        (service != NULL && !may_replace(trial, name, service->spec, NULL)))
+        return false;
+    if (service == NULL) return true;
+    g_autoptr(GPtrArray) replicas = workload_children(trial->state, name);
+    const struct spec *checked = service->spec;
+    for (guint i = 0; i < replicas->len; i++) {
+        const struct child_record *replica = replicas->pdata[i];
+        if (spec_equal(replica->spec, checked) || spec_equal(replica->spec, service->spec))
+            continue;
+        checked = replica->spec;
+        if (!may_replace(trial, replica->name, checked, replica)) return false;
+    }
+    return true;
+}
+
+/* The service or child must be in scope both as it is and as it would be. */
 static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
 {
-    if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault)) return false;
-    const struct child_record *old = state_child(trial->state, spec->name);
+    if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault) ||
+        !may_preempt(trial, spec->name))
+        return false;
+    struct workload old;
+    bool exists = state_workload(trial->state, spec->name, &old);
+    const struct child_record *member = spec->service == NULL ? old.child : NULL;
     struct subject subject = {spec->name,
                               spec->supervisor,
                               spec->groups,
                               spec->n_groups,
-                              old != NULL ? old->rare->joined : NULL,
-                              old != NULL ? old->rare->n_joined : 0};
-    /* It would end the rollout, and inherit the secrets that this was to give the child. */
-    const struct step *pending = state_step(trial->state, spec->name);
-    if (pending != NULL && pending->target != NULL &&
-        (!access_step(trial->state, trial->token, DEPLOY, pending, trial->fault) ||
-         !may_replace(trial, spec->name, pending->target, old)))
-        return false;
+                              member != NULL ? member->rare->joined : NULL,
+                              member != NULL ? member->rare->n_joined : 0};
     /* A child that crashes can have its siblings restarted or stopped. */
-    bool enters = old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0;
+    bool enters = !exists || strcmp(old.newest.spec->supervisor, spec->supervisor) != 0;
     if (enters && strcmp(spec->supervisor, "default") != 0 &&
         !access_supervisor(trial->token, DEPLOY, spec->supervisor, trial->fault))
         return blame(trial, "/supervisor");
     if (!token_allows(trial->token, DEPLOY, &subject)) {
-        g_autofree char *what = g_strdup_printf("the child '%s' in the supervisor", spec->name);
+        g_autofree char *what =
+            g_strdup_printf("the %s '%s' in the supervisor",
+                            spec->service != NULL ? "service" : "child", spec->name);
         return token_lacks(trial->token, DEPLOY, what, spec->supervisor, trial->fault);
     }
     for (size_t i = 0; i < spec->n_groups; i++) {
-        bool member = old != NULL && child_in_group(old, spec->groups[i]);
-        if (!member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
+        bool is_member = member != NULL ? child_in_group(member, spec->groups[i])
+                                        : exists && spec_in_group(old.newest.spec, spec->groups[i]);
+        if (!is_member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
     }
-    return may_run(trial, spec, &subject) &&
-           (old == NULL || may_replace(trial, old->name, old->spec, old));
+    return may_run(trial, spec, &subject) && may_replace_all(trial, spec->name);
+}
+
+/* `spec` is NULL for a removal. */
+static bool may_write(struct trial *trial, const char *name, const struct spec *spec)
+{
+    message_autofree Brood__ChildSpec *message = spec != NULL ? spec_unpack(spec) : NULL;
+    return spec != NULL ? may_put(trial, message)
+                        : access_name(trial->state, trial->token, DEPLOY, name, trial->fault);
+}
+
+/* A service takes over the children that have the names of its replicas. */
+static bool may_adopt(struct trial *trial, const Brood__EntryRule *rule)
+{
+    for (int32_t i = 0; i < MIN(rule->count, LIMIT_MANIFEST_CHILDREN); i++) {
+        g_autofree char *name = replica_name(rule->name, (uint32_t)i);
+        const struct child_record *child = state_child(trial->state, name);
+        if (child != NULL && g_strcmp0(child->spec->service, rule->name) == 0) continue;
+        if (child != NULL && (!access_child(trial->token, DEPLOY, child, trial->fault) ||
+                              !may_replace(trial, name, child->spec, child)))
+            return false;
+        if (!may_preempt(trial, name)) return false;
+    }
+    return true;
 }
 
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
@@ -261,13 +358,15 @@ static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 /* Whoever writes a release can make it fail, and so writes the spec that it falls back to. */
 static bool may_fall_back(struct trial *trial, const char *name)
 {
-    const struct child_record *child = state_child(trial->state, name);
-    if (child == NULL) return true;
-    struct spec *good = child_last_good_spec(trial->state, child);
-    message_autofree Brood__ChildSpec *spec =
-        spec_equal(good, child->spec) ? NULL : spec_unpack(good);
-    spec_unref(good);
-    if (spec == NULL || may_put(trial, spec)) return true;
+    struct workload now;
+    if (!state_workload(trial->state, name, &now)) return true;
+    struct change fallback = {.name = (char *)name};
+    change_set_fallback(trial->state, &fallback);
+    bool allowed =
+        spec_equal(fallback.before, now.newest.spec) || may_write(trial, name, fallback.before);
+    spec_unref(fallback.before);
+    message_free(fallback.update_before);
+    if (allowed) return true;
     if (trial->fault != NULL)
         g_strlcat(trial->fault->detail, " (a rollback would restore such a spec)",
                   sizeof trial->fault->detail);
@@ -309,29 +408,72 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
     const Brood__ApplyManifest *manifest = command->apply_manifest;
     for (size_t i = 0; i < manifest->n_children; i++)
         if (!may_put(trial, manifest->children[i])) return false;
+    for (size_t i = 0; i < manifest->n_rules; i++)
+        if (!may_adopt(trial, manifest->rules[i])) return false;
     if (token_allows_all(trial->token, DEPLOY) && !rolls_back_by_itself(manifest)) return true;
     return may_name_supervisor(trial, manifest) && may_follow_plan(trial, command);
 }
 
-/* To resume or to roll back is to write the specs that come of it. */
-static bool may_steer(struct trial *trial, const Brood__DeploymentRequest *request)
+/* To carry a deployment out, forwards or back, is to write the specs that come of it. */
+static bool may_carry_out(struct trial *trial, const struct deployment *deployment, bool returns)
 {
-    const struct deployment *deployment = state_deployment(trial->state, request->deployment);
-    bool returns = request->kind == BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK;
-    bool writes = returns || request->kind == BROOD__DEPLOYMENT_REQUEST__KIND__RESUME;
-    if (deployment == NULL) return true;
-    if (!access_deployment(trial->state, trial->token, DEPLOY, request->deployment, trial->fault))
-        return false;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
-        const struct spec *next = returns ? step->before : step->target;
-        message_autofree Brood__ChildSpec *spec = writes && next != NULL ? spec_unpack(next) : NULL;
-        if (!access_name(trial->state, trial->token, DEPLOY, step->name, trial->fault) ||
-            (spec != NULL && !may_put(trial, spec)))
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (!may_write(trial, change->name, returns ? change->before : change->target))
             return false;
     }
     return !returns || deployment->supervisor_before == NULL ||
            may_change_supervisor(trial, deployment->supervisor_before->name);
+}
+
+/* Frees the draft of a rollback. Without one, the command is refused anyway. */
+static bool may_begin_rollback(struct trial *trial, struct deployment *draft)
+{
+    bool allowed =
+        draft == NULL || (may_carry_out(trial, draft, false) &&
+                          (draft->supervisor_before == NULL ||
+                           may_change_supervisor(trial, draft->supervisor_before->name)));
+    deployment_unref(draft);
+    return allowed;
+}
+
+static bool may_steer(struct trial *trial, const Brood__DeploymentRequest *request)
+{
+    const struct deployment *deployment = state_deployment(trial->state, request->deployment);
+    if (deployment == NULL) return true;
+    if (!access_deployment(trial->state, trial->token, DEPLOY, request->deployment, trial->fault))
+        return false;
+    switch (request->kind) {
+    case BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK: return may_carry_out(trial, deployment, true);
+    case BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE:
+        return may_begin_rollback(
+            trial, rollback_to_deployment(trial->state, deployment, NULL, &(struct fault){0}));
+    case BROOD__DEPLOYMENT_REQUEST__KIND__RESUME:
+    case BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE: return may_carry_out(trial, deployment, false);
+    default:
+        for (size_t i = 0; i < deployment->change_count; i++)
+            if (!may_write(trial, deployment->changes[i].name, NULL)) return false;
+        return true;
+    }
+}
+
+static bool may_request(struct trial *trial, const Brood__ServiceRequest *request)
+{
+    const struct state *state = trial->state;
+    const struct service_record *service = state_service(state, request->name);
+    switch (request->kind) {
+    case BROOD__SERVICE_REQUEST__KIND__REMOVE: return may_write(trial, request->name, NULL);
+    case BROOD__SERVICE_REQUEST__KIND__SCALE:
+    case BROOD__SERVICE_REQUEST__KIND__SECRETS:
+        return may_write(trial, request->name, service != NULL ? service->spec : NULL);
+    case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
+        const struct deployment *active = service_request_reverses(state, request);
+        if (!may_write(trial, request->name, NULL)) return false;
+        if (active != NULL) return may_carry_out(trial, active, !deployment_is_rollback(active));
+        return may_begin_rollback(trial, rollback_of_workload(state, request, &(struct fault){0}));
+    }
+    default: return access_name(state, trial->token, OPERATE, request->name, trial->fault);
+    }
 }
 
 /* ------------------------------------------------------------------ commands */
@@ -387,6 +529,7 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
     case BROOD__COMMAND__KIND_APPLY_MANIFEST: return may_apply(trial, command);
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
         return may_steer(trial, command->deployment_request);
+    case BROOD__COMMAND__KIND_SERVICE_REQUEST: return may_request(trial, command->service_request);
     case BROOD__COMMAND__KIND_CHILD_REQUEST: {
         bool removes = command->child_request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE;
         return may_touch(trial, removes ? DEPLOY : OPERATE, command->child_request->name);

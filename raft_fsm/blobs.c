@@ -54,20 +54,32 @@ static void count_sum(struct blobs *blobs, const char *sum, int change)
     else g_hash_table_insert(blobs->uses, g_strdup(sum), GINT_TO_POINTER(count));
 }
 
-void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change)
+/* Accepts NULL. */
+static void count_spec(struct blobs *blobs, const struct spec *spec, int change)
 {
     for (char **sum = spec != NULL ? spec->blobs : NULL; sum != NULL && *sum != NULL; sum++)
         count_sum(blobs, *sum, change);
 }
 
+static void count_history(struct blobs *blobs, const struct history *history, int change)
+{
+    for (guint i = 0; history != NULL && history->blobs != NULL && i < history->blobs->len; i++)
+        count_sum(blobs, g_array_index(history->blobs, struct history_blob, i).sum, change);
+}
+
 static void count_child(struct blobs *blobs, const struct child_record *child, int change)
 {
     if (child == NULL) return;
-    const GArray *earlier = child->lineage.history != NULL ? child->lineage.history->blobs : NULL;
-    blobs_count_spec(blobs, child->spec, change);
-    blobs_count_spec(blobs, child_assigned_spec(child), change);
-    for (guint i = 0; earlier != NULL && i < earlier->len; i++)
-        count_sum(blobs, g_array_index(earlier, struct history_blob, i).sum, change);
+    count_spec(blobs, child->spec, change);
+    count_spec(blobs, child_assigned_spec(child), change);
+    count_history(blobs, child->lineage.history, change);
+}
+
+void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change)
+{
+    if (service == NULL) return;
+    count_spec(blobs, service->spec, change);
+    count_history(blobs, service->lineage.history, change);
 }
 
 void blobs_note_child(struct blobs *blobs, const struct child_record *old,
@@ -83,15 +95,21 @@ void blobs_note_child(struct blobs *blobs, const struct child_record *old,
 
 void blobs_count_deployment(struct blobs *blobs, const struct deployment *deployment, int change)
 {
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        blobs_count_spec(blobs, deployment->steps[i].target, change);
-        blobs_count_spec(blobs, deployment->steps[i].before, change);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        count_spec(blobs, deployment->changes[i].target, change);
+        count_spec(blobs, deployment->changes[i].before, change);
     }
 }
 
 static bool recount_child(const struct child_record *child, void *blobs)
 {
     count_child(blobs, child, 1);
+    return true;
+}
+
+static bool recount_service(const struct service_record *service, void *blobs)
+{
+    blobs_count_service(blobs, service, 1);
     return true;
 }
 
@@ -111,6 +129,7 @@ const char *blobs_check_invariants(const struct state *state)
     GHashTable *uses = state->blobs->uses;
     struct blobs *again = blobs_new();
     state_each_child(state, NULL, recount_child, again);
+    state_each_service(state, NULL, recount_service, again);
     state_each_active_deployment(state, recount_deployment, again);
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;

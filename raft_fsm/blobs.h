@@ -28,8 +28,8 @@ void blobs_insert(struct blobs *blobs, const Brood__Blob *blob);
 /* Updates the uses when `next` takes the place of `old`; either may be NULL. */
 void blobs_note_child(struct blobs *blobs, const struct child_record *old,
                       const struct child_record *next);
-/* Adds `change`, 1 or -1, to the uses of a spec's blobs. Accepts NULL. */
-void blobs_count_spec(struct blobs *blobs, const struct spec *spec, int change);
+/* Adds `change`, 1 or -1, to the uses of the blobs of a service's revisions. Accepts NULL. */
+void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change);
 /* The same for what an active deployment may yet give to its children. */
 void blobs_count_deployment(struct blobs *blobs, const struct deployment *deployment, int change);
 /* Counts all uses again. NULL, or the invariant that does not hold. */

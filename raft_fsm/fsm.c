@@ -10,6 +10,7 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/format.h"
+#include "raft_fsm/services/services_internal.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include <raft.h>
@@ -33,6 +34,9 @@ static void apply_kind(struct state *state, const Brood__Command *command,
         return;
     case KIND(DEPLOYMENT_TIMEOUT):
         apply_deployment_timeout(state, command->deployment_timeout, result);
+        return;
+    case KIND(SERVICE_REQUEST):
+        apply_service_request(state, command->service_request, result);
         return;
     case KIND(REGISTER_NODE): apply_register_node(state, command->register_node, result); return;
     case KIND(NODE_CHANGE): apply_node_change(state, command->node_change, result); return;
@@ -116,6 +120,10 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
         result->left_over = g_steal_pointer(&now.left_over);
         apply_result_clear(&now);
     }
+    if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
+        const struct service_record *service = state_service(state, command->service_request->name);
+        result->service = service != NULL ? service_ref(service) : NULL;
+    }
     if (command->kind_case == BROOD__COMMAND__KIND_CREATE_TOKEN &&
         command->create_token->token->sha256 != NULL) {
         const struct token_record *token =
@@ -171,12 +179,16 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     if (command_merge_secrets(state, command, &merged, &result->fault))
         apply_kind(state, merged != NULL ? merged : command, result);
     /* What merely follows from an agent's report is not that node's doing. */
-    if (command->kind_case != BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST) state->caller = NULL;
-    sibling_restarts_advance(state);
-    do { /* each of the two can store a child that concerns the other */
+    if (command->kind_case != KIND(DEPLOYMENT_REQUEST) &&
+        command->kind_case != KIND(SERVICE_REQUEST))
+        state->caller = NULL;
+    do { /* each of these can store a child that concerns the others */
+        per_node_review(state);
+        sibling_restarts_advance(state);
         deployments_advance(state);
         places_review(state);
-    } while (g_tree_nnodes(state->deployments->touched) > 0);
+    } while (g_tree_nnodes(state->deployments->touched) > 0 ||
+             g_tree_nnodes(state->services->touched_nodes) > 0);
     state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
@@ -200,6 +212,9 @@ void state_try(const struct state *state, const Brood__Command *command,
     case KIND(APPLY_MANIFEST): check_apply_manifest(state, command->apply_manifest, result); return;
     case KIND(DEPLOYMENT_REQUEST):
         check_deployment_request(state, command->deployment_request, result);
+        return;
+    case KIND(SERVICE_REQUEST):
+        check_service_request(state, command->service_request, result);
         return;
     case KIND(REGISTER_NODE): check_register_node(state, command->register_node, result); return;
     case KIND(NODE_CHANGE): check_node_change(state, command->node_change, result); return;
@@ -255,6 +270,7 @@ void apply_result_clear(struct apply_result *result)
     node_unref(result->node);
     token_unref(result->token);
     supervisor_unref(result->supervisor);
+    service_unref(result->service);
     name_unref(result->name);
     message_free(result->registered);
     message_free(result->grant);

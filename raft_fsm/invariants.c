@@ -80,6 +80,9 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a child belongs to a supervisor that is not there";
     } else if (name_set_get(supervisor->children, child->name) != slot->name) {
         audit->broken = "a supervisor's children are not the state's";
+    } else if (child->spec->service != NULL && !child->removing &&
+               state_service_of(state, child) == NULL) {
+        audit->broken = "a replica belongs to a service that is not there";
     } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
         audit->broken = "a child does not know its supervisor's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {

@@ -38,6 +38,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
 	raft_fsm/commands/secrets.c \
+	raft_fsm/commands/services.c \
+	raft_fsm/commands/sibling_order.c \
 	raft_fsm/commands/sibling_restart.c \
 	raft_fsm/commands/spec_change.c \
 	raft_fsm/commands/start_elsewhere.c \
@@ -49,8 +51,15 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/deployments/deployments.c raft_fsm/deployments/deployments.h \
 	raft_fsm/deployments/deployments_internal.h \
 	raft_fsm/deployments/history.c raft_fsm/deployments/history.h \
+	raft_fsm/deployments/rollback.c \
 	raft_fsm/deployments/rollout.c raft_fsm/deployments/rollout.h \
 	raft_fsm/deployments/rollout_pacer.c \
+	raft_fsm/deployments/steps.c \
+	raft_fsm/deployments/workload.c raft_fsm/deployments/workload.h \
+	raft_fsm/services/budget.c raft_fsm/services/budget.h \
+	raft_fsm/services/per_node.c \
+	raft_fsm/services/services.c raft_fsm/services/services.h \
+	raft_fsm/services/services_internal.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c

@@ -42,13 +42,18 @@ static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
 {
     size_t supervisor_size = strlen(message->supervisor) + 1;
     size_t owner_size = message->owner != NULL ? strlen(message->owner) + 1 : 0;
-    size_t total = offsetof(struct spec, packed) + size + supervisor_size + owner_size;
+    size_t service_size = message->service != NULL ? strlen(message->service) + 1 : 0;
+    size_t total =
+        offsetof(struct spec, packed) + size + supervisor_size + owner_size + service_size;
     struct spec *spec = g_malloc(MAX(total, sizeof *spec));
     *spec = (struct spec){.size = (uint32_t)size};
     g_atomic_ref_count_init(&spec->references);
     spec->supervisor = memcpy(spec->packed + size, message->supervisor, supervisor_size);
     if (message->owner != NULL)
         spec->owner = memcpy(spec->supervisor + supervisor_size, message->owner, owner_size);
+    if (message->service != NULL)
+        spec->service =
+            memcpy(spec->supervisor + supervisor_size + owner_size, message->service, service_size);
     return spec;
 }
 
@@ -410,6 +415,38 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
 bool child_is_unplaced(const struct child_record *child)
 {
     return child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0';
+}
+
+bool child_serves(const struct child_record *child)
+{
+    return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
+           child->rare->handoff_index == 0 && child->rare->turn != TURN(WAITS);
+}
+
+bool child_is_up(const struct child_record *child)
+{
+    return child_serves(child) && child->assigned_generation == child->generation;
+}
+
+bool child_is_missed(const struct child_record *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_serves(child) &&
+           child->state != BROOD__CHILD_STATE__COMPLETED &&
+           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+}
+
+Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const struct spec *spec,
+                                    ProtobufCAllocator *arena)
+{
+    Brood__ChildSpec *message = spec_unpack_in(spec, arena);
+    if (arena != NULL) message->name = child->name;
+    else if (g_strcmp0(message->name, child->name) != 0) string_set(&message->name, child->name);
+    return message;
+}
+
+void child_set_revision(struct child_record *child, uint64_t revision)
+{
+    child->lineage.revision = revision & G_MAXINT32;
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)

@@ -23,6 +23,8 @@ void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 void child_copy_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
+/* Of a replica. */
+void child_set_revision(struct child_record *child, uint64_t revision);
 /* Sets a copy of `prefetch`; NULL ends it. */
 void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch);
 /* A child has at most one overlap per node; a new one replaces it. */

@@ -7,6 +7,7 @@
 #include "model/spec/spec.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/format.h"
+#include "raft_fsm/services/services_internal.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
 #include <glib.h>
@@ -79,6 +80,7 @@ struct state *state_new(void)
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
     state->blobs = blobs_new();
+    state->services = services_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
     state->tokens = tokens_new();
@@ -103,6 +105,7 @@ void state_free(struct state *state)
     groups_free(state->groups);
     blobs_free(state->blobs);
     deployments_free(state->deployments);
+    services_free(state->services);
     g_tree_unref(state->owned);
     tokens_free(state->tokens);
     external_names_free(state->external);
@@ -459,43 +462,11 @@ void state_remember_key(struct state *state, struct idempotency *record)
 
 /* ----------------------------------------------- a child that is not found */
 
-#define NAMED_MAX 3
-
-struct copies {
-    const char *name;
-    GString *text;
-    unsigned count;
-};
-
-/* Lists the children that a manifest's `count` made from one name: front-0, front-1 … */
-static bool add_copy(const struct child_record *child, void *data)
-{
-    struct copies *copies = data;
-    size_t size = strlen(copies->name);
-
-    if (strncmp(child->name, copies->name, size) != 0 || child->name[size] != '-') {
-        /* In the order of names '-' comes before '.', digits and letters. */
-        return false;
-    }
-    if (copies->count++ == NAMED_MAX) {
-        g_string_append(copies->text, " …");
-        return false;
-    }
-    g_string_append_printf(copies->text, "%s %s", copies->count == 1 ? "" : ",", child->name);
-    return true;
-}
-
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault)
 {
-    g_autoptr(GString) text = g_string_new(NULL);
-    struct copies copies = {.name = name, .text = text};
-
-    if (state_node(state, name) != NULL) {
-        return fault_set(fault, FAULT_NOT_FOUND, field,
-                         "there is no child '%s': it is the name of a node", name);
-    }
-    state_each_child(state, name, add_copy, &copies);
-    return fault_set(fault, FAULT_NOT_FOUND, field, "there is no child '%s'%s%s", name,
-                     copies.count > 0 ? ", but there is" : "", text->str);
+    const char *hint = state_service(state, name) != NULL ? ": it is the name of a service"
+                       : state_node(state, name) != NULL  ? ": it is the name of a node"
+                                                          : "";
+    return fault_set(fault, FAULT_NOT_FOUND, field, "there is no child '%s'%s", name, hint);
 }

@@ -104,6 +104,7 @@ struct state {
     GHashTable *node_names;     /* name → node_slot, for look-ups */
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
+    struct services *services;
     struct deployments *deployments;
     GTree *owned; /* the records of children that have an owner, by owner and name */
     struct external_names *external; /* names of what brood does not run */

@@ -2,7 +2,8 @@
 #include "base/message.h"
 #include "base/shared_string.h"
 #include "raft_fsm/deployments/deployments_internal.h"
-#include "raft_fsm/state_internal.h"
+#include "raft_fsm/deployments/workload.h"
+#include "raft_fsm/services/services_internal.h"
 
 #include <string.h>
 
@@ -211,6 +212,15 @@ static void touch_places(struct state *state, const struct child_record *old,
     }
 }
 
+/* The replicas of per-node services leave a draining node after the other children. */
+static void note_departure(struct state *state, const struct child_record *old,
+                           const struct child_record *next)
+{
+    if (old != NULL && old->node != NULL && (next == NULL || next->node == NULL) &&
+        state_node(state, old->node)->draining)
+        per_node_touch(state, old->node);
+}
+
 void state_store_child(struct state *state, struct child_record *next, const char *type)
 {
     const char *fault = child_check_invariants(next);
@@ -229,6 +239,8 @@ void state_store_child(struct state *state, struct child_record *next, const cha
         add_child_event(state, type, old, next, next->reason[0] != '\0' ? next->reason : restarted);
     }
     touch_places(state, old, next);
+    note_departure(state, old, next);
+    workloads_note_child(state, old, next);
     deployments_note_child(state, old, next);
     state_load_child(state, next);
 }
@@ -242,6 +254,7 @@ void state_remove_child(struct state *state, const char *name)
     state->children_index = state->revision;
     state->specs_index = state->revision;
     add_child_event(state, "removed", old, NULL, NULL);
+    note_departure(state, old, NULL);
     deployments_note_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);
@@ -309,6 +322,7 @@ void state_store_node(struct state *state, struct node_record *next, const char 
     const struct node_record *old = state_node(state, next->name);
     if (old != NULL && !same_labels(old->registration, next->registration))
         place_touch(state, next->name, PLACE_TERMS);
+    per_node_touch(state, next->name);
     next->modify_index = state->revision;
     if (type != NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
@@ -323,6 +337,7 @@ void state_remove_node(struct state *state, const char *name)
     const struct node_record *old = state_node(state, name);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
                     NULL);
+    per_node_touch(state, name);
     g_hash_table_remove(state->node_names, name);
     g_tree_remove(state->nodes, name);
 }

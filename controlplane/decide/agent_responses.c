@@ -34,7 +34,7 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
 static Brood__Assignment *assignment_of(const struct child_record *child)
 {
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
-    assignment->spec = spec_unpack(child_assigned_spec(child));
+    assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
     spec_fill_defaults(assignment->spec);
     /* These may be the secrets of the next process, which may run on another node. */
     if (child->want_down) secrets_drop_values(assignment->spec);

@@ -44,6 +44,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_PUT_NAME:           /* refreshes of registered names */
     case BROOD__COMMAND__KIND_DELETE_NAME:
     case BROOD__COMMAND__KIND_EXPIRE_NAMES: return true;
+    case BROOD__COMMAND__KIND_SERVICE_REQUEST:
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
     case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
     case BROOD__COMMAND__KIND_PUT_CHILD:

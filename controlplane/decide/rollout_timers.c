@@ -76,6 +76,7 @@ static void note_watched(struct timer *timer, const struct deployment *deploymen
 
 struct tick {
     struct rollout_timers *timers;
+    const struct state *state;
     GPtrArray *commands;
 };
 
@@ -93,8 +94,10 @@ static bool tick_deployment(const struct deployment *deployment, void *data)
         if (now_ms - mark.seen_ms < (uint64_t)head->update->stable_ms) break;
         stable_index = mark.index;
     }
-    bool late = head->state == DEPLOYMENT(RUNNING) &&
-                now_ms - timer->progress.seen_ms >= (uint64_t)head->update->deadline_ms;
+    uint64_t idle_ms = now_ms - timer->progress.seen_ms;
+    uint64_t deadline_ms = (uint64_t)head->update->deadline_ms;
+    bool late = head->state == DEPLOYMENT(RUNNING) && idle_ms >= deadline_ms &&
+                idle_ms - deadline_ms >= deployment_grace_ms(tick->state, deployment);
     if (stable_index == 0 && !late) return true;
     Brood__DeploymentTimeout *timeout =
         commands_add(tick->commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
@@ -117,5 +120,5 @@ void rollout_timers_tick(struct rollout_timers *timers, const struct state *stat
     timers->counted_ms += MIN(now_ms - timers->ticked_ms, GAP_MAX_MS);
     timers->ticked_ms = now_ms;
     g_hash_table_foreach_remove(timers->timers, has_ended, (void *)state);
-    state_each_active_deployment(state, tick_deployment, &(struct tick){timers, commands});
+    state_each_active_deployment(state, tick_deployment, &(struct tick){timers, state, commands});
 }

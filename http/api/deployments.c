@@ -36,7 +36,7 @@ static void explain_step(const struct state *state, const struct step *step,
 {
     const Brood__FailingChild *failure = step->state == STEP(FAILED) ? step_failure(step) : NULL;
     g_autofree char *name = step_subject(step);
-    bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->deployment);
+    bool is_live = step->state == STEP(STARTING) && deployment_is_active(step->change->deployment);
     const struct child_record *child = is_live ? state_child(state, name) : NULL;
     shown->reason =
         child != NULL ? child_condition(child) : g_strdup(failure != NULL ? failure->reason : "");

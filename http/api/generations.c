@@ -14,8 +14,9 @@ static Brood__Generation *generation_at(const GArray *all, guint position)
     const struct generation *generation = &g_array_index(all, struct generation, position);
     Brood__Generation *message = message_new(&brood__generation__descriptor);
     MESSAGE_SET(message, generation, generation->number);
-    if (generation->at_ms != 0) MESSAGE_SET(message, at, generation->at_ms);
-    if (generation->deployment != 0) message->deployment = deployment_id(generation->deployment);
+    if (generation->lineage.at_ms != 0) MESSAGE_SET(message, at, generation->lineage.at_ms);
+    if (generation->lineage.deployment != 0)
+        message->deployment = deployment_id(generation->lineage.deployment);
     message->spec = spec_unpack(generation->spec);
     spec_fill_defaults(message->spec);
     return message;
@@ -23,7 +24,8 @@ static Brood__Generation *generation_at(const GArray *all, guint position)
 
 static void respond(struct request *request, const struct child_record *child, uint64_t number)
 {
-    g_autoptr(GArray) all = child_generations(child);
+    struct generation newest = child_generation(child);
+    g_autoptr(GArray) all = history_list(&newest);
     uint64_t oldest = child->generation + 1 - all->len;
     if (number == 0) {
         struct list list;

@@ -67,6 +67,9 @@ Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
         *count = command->apply_manifest->n_children;
         return command->apply_manifest->children;
+    case BROOD__COMMAND__KIND_SERVICE_REQUEST:
+        *count = command->service_request->spec != NULL;
+        return &command->service_request->spec;
     default: *count = 0; return NULL;
     }
 }

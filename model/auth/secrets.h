@@ -35,6 +35,11 @@ void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b);
 bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
                    struct fault *fault);
 
+/* Makes the changes of secrets that lead from `from` to `to` in `spec` too. All three are stored
+ * specs. A secret is left out if `spec` has a plain variable of its name. */
+void secrets_follow(Brood__ChildSpec *spec, const Brood__ChildSpec *from,
+                    const Brood__ChildSpec *to);
+
 /* The specs that a command writes; borrowed. */
 Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count);
 

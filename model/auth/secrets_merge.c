@@ -59,3 +59,30 @@ bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint6
     }
     return spec_check_secrets(spec, fault);
 }
+
+static bool has_variable(const Brood__ChildSpec *spec, const char *variable)
+{
+    for (size_t i = 0; i < spec->n_env; i++)
+        if (strcmp(spec->env[i]->key, variable) == 0) return true;
+    return false;
+}
+
+static bool is_changed(const Brood__ChildSpec *from, const Brood__ChildSpec *to,
+                       const char *variable)
+{
+    const Brood__Secret *before = secrets_find(from, variable), *after = secrets_find(to, variable);
+    return before == NULL || after == NULL ? before != after : !has_same_value(before, after);
+}
+
+void secrets_follow(Brood__ChildSpec *spec, const Brood__ChildSpec *from,
+                    const Brood__ChildSpec *to)
+{
+    for (size_t i = 0; i < spec->n_secrets; i++)
+        if (is_changed(from, to, spec->secrets[i]->key)) spec->secrets[i]->value->set = false;
+    drop_removed(spec);
+    spec->secrets = g_renew(Brood__SecretEntry *, spec->secrets, spec->n_secrets + to->n_secrets);
+    for (size_t i = 0; i < to->n_secrets; i++)
+        if (is_changed(from, to, to->secrets[i]->key) && !has_variable(spec, to->secrets[i]->key))
+            spec->secrets[spec->n_secrets++] = message_copy(&to->secrets[i]->base);
+    json_sort_entries((ProtobufCMessage **)spec->secrets, spec->n_secrets);
+}

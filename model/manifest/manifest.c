@@ -15,6 +15,7 @@ struct reading {
     GPtrArray *children; /* Brood__ChildSpec * */
     GHashTable *names;   /* borrowed name → position in the document, plus 1 */
     GArray *entries;     /* struct manifest_entry */
+    size_t total;        /* children, replicas included */
     struct fault *fault;
 };
 
@@ -138,20 +139,31 @@ static bool read_flags(const cJSON *object, struct manifest *manifest, struct fa
     return true;
 }
 
-static bool read_count(const cJSON *object, const struct json_path *path, bool *counted,
-                       size_t *count, struct fault *fault)
+static bool read_count(const cJSON *object, const struct json_path *path,
+                       const Brood__ChildSpec *spec, struct manifest_entry *entry,
+                       struct fault *fault)
 {
     const cJSON *item = member(object, "count");
-    *counted = item != NULL;
-    *count = 1;
-    if (item == NULL) return true;
+    if (item == NULL) {
+        return spec->service == NULL ||
+               json_path_refuse_key(path, "service", fault,
+                                    "this field is set by the servers; 'count' makes a service");
+    }
+    entry->is_service = true;
+    if (g_strcmp0(cJSON_GetStringValue(item), COUNT_PER_NODE_TEXT) == 0) {
+        entry->count = COUNT_PER_NODE;
+        return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
+               json_path_refuse_key(path, "restart", fault,
+                                    "a service with a replica on each node must be permanent");
+    }
     double number = cJSON_IsNumber(item) ? item->valuedouble : -1;
     if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
         return json_path_refuse_key(path, "count", fault,
-                                    "a whole number between 0 and %d is expected here",
+                                    "a whole number between 0 and %d, or '" COUNT_PER_NODE_TEXT
+                                    "', is expected here",
                                     LIMIT_MANIFEST_CHILDREN);
     }
-    *count = (size_t)number;
+    entry->count = (int32_t)number;
     return true;
 }
 
@@ -180,51 +192,46 @@ static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct j
     return json_path_refuse_key(path, "owner", fault, "the owner of the manifest is '%s'", owner);
 }
 
-static bool add_child(struct reading *reading, Brood__ChildSpec *spec, size_t position,
-                      const struct json_path *path)
+static bool refuse_twin(const struct reading *reading, const char *name, size_t first,
+                        size_t second)
 {
-    g_ptr_array_add(reading->children, spec);
-    if (reading->children->len > LIMIT_MANIFEST_CHILDREN) {
-        return fault_set(reading->fault, FAULT_LIMIT, "/children",
-                         "a manifest may have %d children", LIMIT_MANIFEST_CHILDREN);
+    struct json_path start = json_path_start("/children");
+    struct json_path path = json_path_index(&start, MAX(first, second));
+    return json_path_refuse_key(&path, "name", reading->fault,
+                                "the name '%s' is also that of /children/%zu", name,
+                                MIN(first, second));
+}
+
+/* No entry may have the name of another one's replica. */
+static bool check_replica_names(const struct reading *reading)
+{
+    const struct manifest_entry *entries = (const void *)reading->entries->data;
+    for (guint i = 0; i < reading->entries->len; i++) {
+        const char *name = entries[i].spec->name, *dash = strrchr(name, '-');
+        if (dash == NULL) continue;
+        g_autofree char *stem = g_strndup(name, (gsize)(dash - name));
+        size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, stem));
+        int64_t index = other != 0 ? replica_index(stem, name) : -1;
+        if (index >= 0 && index < entries[other - 1].count)
+            return refuse_twin(reading, name, i, other - 1);
     }
-    struct json_path name = json_path_key(path, "name");
-    size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, spec->name));
-    if (other != 0) {
-        return json_path_refuse(&name, reading->fault,
-                                "the name '%s' is also that of /children/%zu", spec->name,
-                                other - 1);
-    }
-    g_hash_table_insert(reading->names, spec->name, GSIZE_TO_POINTER(position + 1));
     return true;
 }
 
-struct replica {
-    Brood__ChildSpec spec; /* a shallow copy */
-    char name[LIMIT_NAME_SIZE + sizeof "-4294967295"];
-};
-
-/* Makes NAME-0 … from a checked, canonical spec. */
-static bool expand(struct reading *reading, const Brood__ChildSpec *spec, size_t count,
-                   size_t position, const struct json_path *path)
+static bool check_service_name(const struct manifest_entry *entry, const struct json_path *path,
+                               struct fault *fault)
 {
-    g_assert(strlen(spec->name) <= LIMIT_NAME_SIZE);
-    struct replica *replicas = g_new(struct replica, count);
-    g_ptr_array_add(reading->manifest->replicas, replicas);
-    for (size_t i = 0; i < count; i++) {
-        Brood__ChildSpec *copy = &replicas[i].spec;
-        *copy = *spec;
-        copy->name = replicas[i].name;
-        g_snprintf(copy->name, sizeof replicas[i].name, "%s-%zu", spec->name, i);
-        if (!add_child(reading, copy, position, path)) return false;
-        if (!name_is_valid(copy->name)) {
-            return json_path_refuse_key(path, "name", reading->fault,
-                                        "with its number the name '%s' is too long: %d characters "
-                                        "are allowed",
-                                        copy->name, LIMIT_NAME_SIZE);
-        }
-    }
-    return true;
+    if (entry->count == COUNT_PER_NODE && strlen(entry->spec->name) > PER_NODE_NAME_SIZE)
+        return json_path_refuse_key(path, "name", fault,
+                                    "the name of a service with a replica on each node may have %d "
+                                    "characters",
+                                    PER_NODE_NAME_SIZE);
+    g_autofree char *last = entry_longest_name(entry);
+    return name_is_valid(last) ||
+           json_path_refuse_key(path, "name", fault,
+                                "with its number the name '%s' is too long: %d characters are "
+                                "allowed",
+                                last, LIMIT_NAME_SIZE);
 }
 
 static bool read_child(struct reading *reading, const cJSON *object, size_t position)
@@ -235,25 +242,27 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
         &brood__child_spec__descriptor, object, &path, entry_keys, fault);
     if (spec == NULL) return false;
-    g_ptr_array_add(reading->manifest->specs, spec);
+    g_ptr_array_add(reading->children, spec);
     char at[32];
     json_path_format(&path, at, sizeof at);
-    bool counted;
-    size_t count;
-    if (!read_count(object, &path, &counted, &count, fault) ||
+    struct manifest_entry entry = {.object = object, .spec = spec};
+    if (!read_count(object, &path, spec, &entry, fault) ||
         !join_supervisor(spec, object, reading->manifest, &path, fault) ||
         !join_owner(spec, reading->manifest->release->owner, &path, fault) ||
-        !spec_check(spec, at, fault)) {
+        !spec_check(spec, at, fault) || !check_service_name(&entry, &path, fault)) {
         return false;
     }
     spec_canonicalise(spec);
-    if (!(counted ? expand(reading, spec, count, position, &path)
-                  : add_child(reading, spec, position, &path)))
-        return false;
-    struct manifest_entry entry = {.object = object, .replicas = BROOD__REPLICAS__INIT};
-    entry.replicas.name = member(object, "name")->valuestring;
-    if (counted) MESSAGE_SET(&entry.replicas, count, (uint32_t)count);
-    if (count > 0) entry.spec = reading->children->pdata[reading->children->len - 1];
+    g_free(spec->service);
+    spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
+    reading->total += (size_t)MAX(entry.count, 1);
+    if (reading->total > LIMIT_MANIFEST_CHILDREN) {
+        return fault_set(fault, FAULT_LIMIT, "/children", "a manifest may have %d children",
+                         LIMIT_MANIFEST_CHILDREN);
+    }
+    size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, spec->name));
+    if (other != 0) return refuse_twin(reading, spec->name, other - 1, position);
+    g_hash_table_insert(reading->names, spec->name, GSIZE_TO_POINTER(position + 1));
     g_array_append_val(reading->entries, entry);
     return true;
 }
@@ -277,14 +286,14 @@ static bool read_children(struct reading *reading, const cJSON *object)
             reading->fault, FAULT_INVALID, "/children",
             "prune with no children would delete them all: set allow_empty if that is meant");
     }
-    return manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,
+    return check_replica_names(reading) &&
+           manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,
                                reading->fault);
 }
 
 bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault)
 {
-    struct manifest made = {.specs = g_ptr_array_new_with_free_func(message_free),
-                            .replicas = g_ptr_array_new_with_free_func(g_free)};
+    struct manifest made = {.supervisor = NULL};
     struct json_path path = json_path_start("");
     struct reading reading = {.manifest = &made,
                               .children = g_ptr_array_new(),
@@ -318,8 +327,8 @@ void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *
 
 void manifest_clear(struct manifest *manifest)
 {
-    g_clear_pointer(&manifest->specs, g_ptr_array_unref);
-    g_clear_pointer(&manifest->replicas, g_ptr_array_unref);
+    for (size_t i = 0; i < manifest->count; i++)
+        message_free(manifest->children[i]);
     g_free(manifest->children);
     for (size_t i = 0; i < manifest->rule_count; i++)
         message_free(manifest->rules[i]);

@@ -4,21 +4,22 @@
 
 #include "model/brood.pb-c.h"
 #include "model/fault.h"
+#include "model/manifest/replica.h"
 #include <glib.h>
 
-/* A manifest as POST /v1/apply takes it, already expanded: `count` has made NAME-0 …, every spec is
- * checked and canonical, names are unique, at most LIMIT_MANIFEST_CHILDREN. */
+/* A manifest as POST /v1/apply takes it. Every spec is checked and canonical, and the names of its
+ * entries and their replicas are unique. It has at most LIMIT_MANIFEST_CHILDREN children, replicas
+ * included. */
 struct manifest {
     char *supervisor;                       /* NULL: each child's own */
     Brood__SupervisorSpec *supervisor_spec; /* NULL: left as it is */
-    Brood__ChildSpec **children; /* the replicas of an entry share all they point to but the name */
+    Brood__ChildSpec **children;            /* one for each entry; a template has `service` set */
     size_t count;
     bool prune;
     bool adopt; /* takes over children that belong to another supervisor or owner */
     Brood__Release *release;
-    Brood__RolloutRule **rules;
+    Brood__EntryRule **rules; /* of the entries that need one, in their order */
     size_t rule_count;
-    GPtrArray *specs, *replicas; /* own the memory of `children` */
 };
 /* Reads a manifest: "supervisor" and its settings, "prune", "adopt", the fields of Release, and
  * "children", each a spec with optional "count", "after" and "start_first". `object` is a cJSON
@@ -30,16 +31,9 @@ void manifest_clear(struct manifest *manifest);
 /* Sets what the manifest says in an initialised command, which borrows it. */
 void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command);
 
-/* The children of one entry; the name is for g_free. */
-size_t replicas_count(const Brood__Replicas *replicas);
-char *replicas_name(const Brood__Replicas *replicas, size_t i);
-/* For "web-2", returns "web-" and sets `number` (may be NULL) to 2. NULL if there is no number. For
- * g_free. */
-char *replica_stem(const char *name, uint64_t *number);
-
-/* With start_first, "web.next" serves while "web" is replaced. */
-#define SURGE_SUFFIX ".next"
-/* Why a child can have no surge replica (static), or NULL. */
-const char *surge_obstacle(const Brood__ChildSpec *spec);
+/* Validates the field "by" of a manifest or a request. Accepts NULL. */
+bool author_check(const char *by, struct fault *fault);
+/* name → Brood__EntryRule, both borrowed. The caller unrefs the table. */
+GHashTable *manifest_rules_by_name(Brood__EntryRule *const *rules, size_t count);
 
 #endif

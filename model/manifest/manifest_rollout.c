@@ -6,35 +6,18 @@
 #include "model/spec/spec.h"
 #include <glib.h>
 
-/* ----------------------------------------------------------------- replicas */
-
-size_t replicas_count(const Brood__Replicas *replicas)
+char *entry_longest_name(const struct manifest_entry *entry)
 {
-    return replicas->has_count ? MIN(replicas->count, LIMIT_MANIFEST_CHILDREN) : 1;
+    return entry->count > 0 ? replica_name(entry->spec->name, (uint32_t)entry->count - 1)
+                            : g_strdup(entry->spec->name);
 }
 
-char *replicas_name(const Brood__Replicas *replicas, size_t i)
+GHashTable *manifest_rules_by_name(Brood__EntryRule *const *rules, size_t count)
 {
-    return replicas->has_count ? g_strdup_printf("%s-%zu", replicas->name, i)
-                               : g_strdup(replicas->name);
-}
-
-char *replica_stem(const char *name, uint64_t *number)
-{
-    const char *dash = strrchr(name, '-');
-    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, LIMIT_CHILDREN, number, NULL))
-        return NULL;
-    return g_strndup(name, (gsize)(dash + 1 - name));
-}
-
-const char *surge_obstacle(const Brood__ChildSpec *spec)
-{
-    for (size_t i = 0; i < spec->n_ports; i++)
-        if (spec->ports[i]->value != 0) return "it has a fixed port";
-    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";
-    if (strlen(spec->name) + strlen(SURGE_SUFFIX) > LIMIT_NAME_SIZE)
-        return "its name is too long with '" SURGE_SUFFIX "'";
-    return NULL;
+    GHashTable *by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(by_name, rules[i]->name, rules[i]);
+    return by_name;
 }
 
 /* -------------------------------------------------------------- the release */
@@ -55,11 +38,16 @@ static bool is_short(const char *text, const char *field, struct fault *fault)
                      LIMIT_TEXT_BYTES);
 }
 
+bool author_check(const char *by, struct fault *fault)
+{
+    return is_short(by, "/by", fault);
+}
+
 bool release_check(const Brood__Release *release, struct fault *fault)
 {
     const Brood__UpdatePolicy *update = release->update;
     if (!owner_check(release->owner, "", fault) || !is_short(release->message, "/message", fault) ||
-        !is_short(release->git_sha, "/git_sha", fault) || !is_short(release->by, "/by", fault))
+        !is_short(release->git_sha, "/git_sha", fault) || !author_check(release->by, fault))
         return false;
     if (release->n_keep_supervisors > LIMIT_SUPERVISORS)
         return fault_set(fault, FAULT_INVALID, "/keep_supervisors", "%d are allowed",
@@ -68,8 +56,14 @@ bool release_check(const Brood__Release *release, struct fault *fault)
         if (strcmp(release->keep_supervisors[i], "*") != 0 &&
             !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
             return false;
+    if (update != NULL && update->canary > 0 &&
+        update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE)
+        return fault_set(fault, FAULT_INVALID, "/update/canary",
+                         "a canary is there to stop a bad release, so on_failure cannot be "
+                         "'continue'");
     return update == NULL ||
-           (is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
+           (is_within(update->canary, 0, LIMIT_MANIFEST_CHILDREN, "/update/canary", fault) &&
+            is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
                       fault) &&
             is_within(update->stable_ms, 0, LIMIT_DEADLINE_MS, "/update/stable_ms", fault) &&
             is_within(update->deadline_ms, 1, LIMIT_DEADLINE_MS, "/update/deadline_ms", fault) &&
@@ -84,18 +78,18 @@ enum visit { UNREAD, BEING_READ, READ };
 struct reading {
     const struct manifest *manifest;
     const struct manifest_entry *entries;
-    GHashTable *positions;      /* name → position of its entry, plus 1 */
-    Brood__RolloutRule **rules; /* one for each entry; NULL: it needs none */
+    GHashTable *positions;    /* name → position of its entry, plus 1 */
+    Brood__EntryRule **rules; /* one for each entry; NULL: it needs none */
     enum visit *visits;
     unsigned depth;
     struct fault *fault;
 };
 
-static Brood__RolloutRule *rule_of(struct reading *reading, size_t position)
+static Brood__EntryRule *rule_of(struct reading *reading, size_t position)
 {
     if (reading->rules[position] == NULL) {
-        reading->rules[position] = message_new(&brood__rollout_rule__descriptor);
-        reading->rules[position]->of = message_copy(&reading->entries[position].replicas.base);
+        reading->rules[position] = message_new(&brood__entry_rule__descriptor);
+        reading->rules[position]->name = g_strdup(reading->entries[position].spec->name);
     }
     return reading->rules[position];
 }
@@ -110,17 +104,17 @@ static bool read_start_first(struct reading *reading, size_t position, const str
         return json_path_refuse_key(path, "start_first", reading->fault,
                                     "true or false is expected here, not %s", json_kind(item));
     }
-    if (entry->spec == NULL) return true;
     bool inherits = update != NULL && update->start_first &&
                     entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
-    const char *obstacle = surge_obstacle(entry->spec);
+    g_autofree char *name = entry_longest_name(entry);
+    const char *obstacle = surge_obstacle(name, entry->spec);
     if (supervisor != NULL && supervisor->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE)
         obstacle = "a crash of the second would restart its siblings";
     if (obstacle != NULL) {
         return json_path_refuse_key(path, "start_first", reading->fault,
                                     "start_first runs a second '%s' beside the first, but %s",
-                                    entry->replicas.name, obstacle);
+                                    entry->spec->name, obstacle);
     }
     MESSAGE_SET(rule_of(reading, position), start_first, true);
     return true;
@@ -142,20 +136,19 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
         return json_path_refuse(&path, fault, "there is no child '%.64s' in this manifest",
                                 item->string);
     const struct manifest_entry *entry = &reading->entries[other];
-    if (completed && entry->spec != NULL &&
-        entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
+    if (completed && entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
         return json_path_refuse(&path, fault, "'%s' is permanent, so it never completes",
                                 item->string);
     if (reading->visits[other] == BEING_READ)
         return json_path_refuse(&path, fault, "'%s' would wait for itself", item->string);
-    Brood__RolloutRule *rule = rule_of(reading, position);
+    Brood__EntryRule *rule = rule_of(reading, position);
     if (rule->n_after == LIMIT_AFTER || reading->depth > LIMIT_MANIFEST_CHILDREN)
         return json_path_refuse(parent, fault, "it waits for too many: %d are allowed",
                                 LIMIT_AFTER);
-    Brood__RolloutRule__After *after = message_new(&brood__rollout_rule__after__descriptor);
-    after->of = message_copy(&entry->replicas.base);
+    Brood__EntryRule__After *after = message_new(&brood__entry_rule__after__descriptor);
+    after->name = g_strdup(entry->spec->name);
     MESSAGE_SET(after, completed, completed);
-    rule->after = g_renew(Brood__RolloutRule__After *, rule->after, rule->n_after + 1);
+    rule->after = g_renew(Brood__EntryRule__After *, rule->after, rule->n_after + 1);
     rule->after[rule->n_after++] = after;
     if (completed) MESSAGE_SET(rule_of(reading, other), job, true);
     return read_entry(reading, other);
@@ -181,6 +174,8 @@ static bool read_entry(struct reading *reading, size_t position)
         if (!read_predecessor(reading, position, item, &path)) return false;
     reading->depth -= 1;
     reading->visits[position] = READ;
+    if (reading->entries[position].is_service)
+        MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
     return read_start_first(reading, position, &entry);
 }
 
@@ -189,11 +184,11 @@ bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry 
 {
     g_autoptr(GHashTable) positions = g_hash_table_new(g_str_hash, g_str_equal);
     g_autofree enum visit *visits = g_new0(enum visit, count);
-    manifest->rules = g_new0(Brood__RolloutRule *, count);
+    manifest->rules = g_new0(Brood__EntryRule *, count);
     struct reading reading = {manifest, entries, positions, manifest->rules, visits, 0, fault};
     bool ok = true;
     for (size_t i = 0; i < count; i++)
-        g_hash_table_insert(positions, entries[i].replicas.name, GSIZE_TO_POINTER(i + 1));
+        g_hash_table_insert(positions, entries[i].spec->name, GSIZE_TO_POINTER(i + 1));
     for (size_t i = 0; ok && i < count; i++)
         ok = read_entry(&reading, i);
     for (size_t i = 0; i < count; i++)

@@ -15,6 +15,9 @@
 /* The longest name of a per-node service, which leaves room for a shortened node name. */
 #define PER_NODE_NAME_SIZE 48
 
+/* Is it COUNT_PER_NODE, or a number of replicas that a service may have? */
+bool count_is_valid(int32_t count);
+
 /* Both return a string for g_free. A node's name that does not fit is shortened, and ends in a hash
  * of the whole. */
 char *replica_name(const char *service, uint32_t index);

@@ -7,6 +7,7 @@
 #define BROOD_RAFT_FSM_COMMANDS_APPLY_INTERNAL_H
 
 #include "raft_fsm/fsm.h"
+#include "raft_fsm/services/services.h"
 #include "raft_fsm/state_internal.h"
 
 /* ---- supervisors.c */
@@ -42,8 +43,26 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
  * here. Takes over `spec`, the stored form of `message`. */
 void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
                     const Brood__PlanStep *step, struct apply_result *result);
-/* Fails with a retryable fault while the child is being removed. */
-bool check_not_removing(const struct child_record *child, const char *field, struct fault *fault);
+/* Gives a child the spec of its deployment, which it then shares. */
+void child_change_spec(struct state *state, const struct child_record *child,
+                       const struct spec *spec);
+/* What a deployment or a service knows of a new child besides its spec. */
+struct child_origin {
+    const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
+    const char *pinned_node;                  /* or NULL */
+    bool stopped;
+};
+/* Takes over `spec`. If a child of that name is still being removed, the new one starts once that
+ * has stopped. */
+void child_create(struct state *state, const char *name, struct spec *spec,
+                  const struct child_origin *origin);
+/* May a deployment or a service give this spec to that name now? max_children is not checked: surge
+ * replicas and the children that are deleted last may exceed it for a while. */
+bool check_child_room(const struct state *state, const char *name, const struct spec *spec,
+                      struct fault *fault);
+/* Has the cluster room for so many more children? */
+bool check_cluster_room(const struct state *state, size_t count, const char *field,
+                        struct fault *fault);
 /* Stops the child, and removes its record as soon as its processes are gone. */
 void child_remove(struct state *state, const struct child_record *child);
 /* Requests that the agent stop the assignment. */
@@ -69,6 +88,42 @@ void plan_update(const struct state *state, const struct child_record *old,
                  Brood__PlanStep *step);
 /* The caller fills in the other fields. */
 Brood__PlanStep *plan_step_new(const char *name, const char *action);
+/* Keeps copies of both, from which a response makes its diff. */
+void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before,
+                         const struct spec *after);
+
+/* ---- services.c */
+bool check_service_request(const struct state *state, const Brood__ServiceRequest *command,
+                           struct apply_result *result);
+void apply_service_request(struct state *state, const Brood__ServiceRequest *command,
+                           struct apply_result *result);
+/* The active deployment that the request rolls back or hurries, or NULL if it does neither. */
+const struct deployment *service_request_reverses(const struct state *state,
+                                                  const Brood__ServiceRequest *command);
+/* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
+bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault);
+/* How the replicas that a template and a count call for compare with the children that exist. */
+struct replica_plan {
+    const char *field;  /* to blame for a name that is taken */
+    GPtrArray *adopted; /* gets the other children that have such a name; NULL: they are refused */
+    uint32_t wanted, missing;
+    uint32_t kept, outdated; /* replicas that stay, and those of them that have another spec */
+    uint32_t joining;        /* the supervisor of the template */
+};
+/* Fills in the numbers, which must be 0. */
+bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
+                   struct replica_plan *plan, struct fault *fault);
+
+/* ---- sibling_order.c */
+struct sibling {
+    const struct child_record *child; /* NULL: it is not created yet, and would come last */
+    const char *supervisor;
+    size_t position; /* in its manifest */
+};
+/* Do they have the order of their positions? Sorts the array of struct sibling. */
+bool siblings_are_in_order(GArray *siblings);
+/* Gives the order of the NULL-terminated `names` to those of them that exist and have one. */
+void siblings_set_order(struct state *state, char *const *names);
 
 /* ---- misplaced.c: running children whose placement forbids their node */
 /* "its placement forbids 'n1': constraint not met 'zone == b'". One of `unmet` and `apart_from` is
@@ -288,9 +343,9 @@ void apply_delete_name(struct state *state, const Brood__DeleteName *command,
                        struct apply_result *result);
 void apply_expire_names(struct state *state, const Brood__ExpireNames *command,
                         struct apply_result *result);
-/* May a child be made under this name? */
+/* May a child or a service be made under this name? Does not look at children. */
 bool check_name_free(const struct state *state, const char *name, const char *field,
-                     struct apply_result *result);
+                     struct fault *fault);
 
 /* ---- rebalance.c */
 void apply_rebalance(struct state *state, const Brood__Rebalance *command,

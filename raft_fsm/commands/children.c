@@ -7,8 +7,8 @@
 #include "model/spec/spec.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments/deployments_internal.h"
-#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
 /* ------------------------------------------------------------ shared steps */
@@ -108,46 +108,55 @@ void child_remove(struct state *state, const struct child_record *child)
 
 /* ------------------------------------------------------------------- specs */
 
-static bool check_room(const struct state *state, const char *supervisor, bool creates,
-                       struct apply_result *result)
+bool check_cluster_room(const struct state *state, size_t count, const char *field,
+                        struct fault *fault)
 {
-    struct room_request room = {.supervisor = supervisor, .joining = 1, .field = "/supervisor"};
-    if (!check_supervisor_room(state, &room, &result->fault)) return false;
-    if (creates && state_child_count(state) >= LIMIT_CHILDREN) {
-        return fault_set(&result->fault, FAULT_LIMIT, "",
-                         "the cluster has %d children, and no more are allowed", LIMIT_CHILDREN);
-    }
-    return true;
+    size_t total = state_child_count(state) + count;
+    return count == 0 || total <= LIMIT_CHILDREN ||
+           fault_set(fault, FAULT_LIMIT, field,
+                     "the cluster would have %zu children, and %d are allowed", total,
+                     LIMIT_CHILDREN);
 }
 
-bool check_not_removing(const struct child_record *child, const char *field, struct fault *fault)
+bool check_child_room(const struct state *state, const char *name, const struct spec *spec,
+                      struct fault *fault)
 {
-    if (!child->removing) return true;
-    fault_set(fault, FAULT_CONFLICT, field,
-              "the child '%s' is being removed, and has not stopped on '%s' yet: its name is free "
-              "after that",
-              child->name, child->node);
-    fault->retryable = true;
-    return false;
+    struct room_request room = {.supervisor = spec->supervisor, .field = ""};
+    if (!check_supervisor_room(state, &room, fault)) return false;
+    if (state_child(state, name) != NULL) return true;
+    /* The service of that name is the one that this child replaces. */
+    bool replaces_service = state_change(state, name) != NULL && state_service(state, name) != NULL;
+    return check_cluster_room(state, 1, "", fault) &&
+           (replaces_service || check_name_free(state, name, "", fault));
 }
 
 static bool may_put(const struct state *state, const Brood__PutChild *command,
                     struct apply_result *result)
 {
-    const struct child_record *old = state_child(state, command->spec->name);
+    const Brood__ChildSpec *spec = command->spec;
+    const struct child_record *old = state_child(state, spec->name);
+    struct fault *fault = &result->fault;
+    bool creates = old == NULL || old->removing;
     if (old != NULL) result->child = child_ref(old);
-    if (old != NULL && command->create_only && !old->removing) {
-        return fault_set(&result->fault, FAULT_EXISTS, "/name", "the name '%s' is taken",
-                         old->name);
-    }
-    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, &result->fault))
+    if (!creates && command->create_only)
+        return fault_set(fault, FAULT_EXISTS, "/name", "the name '%s' is taken", old->name);
+    if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, fault) ||
+        !check_not_managed(old, "", fault))
         return false;
-    if (old != NULL && !check_not_removing(old, "", &result->fault)) return false;
-    if (old == NULL && !check_name_free(state, command->spec->name, "/name", result)) return false;
-    if (!check_blobs_exist(state, command->spec, NULL, &result->fault)) return false;
-    bool joins = old == NULL || strcmp(old->spec->supervisor, command->spec->supervisor) != 0;
-    if (joins && !check_room(state, command->spec->supervisor, old == NULL, result)) return false;
-    result->created = old == NULL;
+    if (spec->service != NULL)
+        return fault_set(
+            fault, FAULT_INVALID, "/service",
+            "this field is set by the servers; a 'count' in a manifest makes a service");
+    struct room_request room = {.supervisor = spec->supervisor,
+                                .joining = old == NULL ||
+                                           strcmp(old->spec->supervisor, spec->supervisor) != 0,
+                                .field = "/supervisor"};
+    if ((creates && !check_name_free(state, spec->name, "/name", fault)) ||
+        !check_blobs_exist(state, spec, NULL, fault) ||
+        ((creates || room.joining > 0) && !check_supervisor_room(state, &room, fault)) ||
+        !check_cluster_room(state, old == NULL, "", fault))
+        return false;
+    result->created = creates;
     return true;
 }
 
@@ -160,29 +169,98 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     return true;
 }
 
-/* A spec from a deployment has yet to prove itself. One that is put by hand is taken on trust. */
+/* `next` has its new spec. One from a deployment has yet to run well. */
 static void begin_generation(const struct state *state, struct child_record *next,
                              struct history *history)
 {
     uint64_t deployment = state->deployments->acting;
+    const struct service_record *service = state_service_of(state, next);
+    const struct change *change = history != NULL ? state_change(state, next->name) : NULL;
     history_unref(next->lineage.history);
     next->generation += 1;
     next->lineage = (struct lineage){.history = history,
                                      .at_ms = state->at_ms,
                                      .deployment = deployment,
-                                     .unproven = deployment != 0 ? next->lineage.unproven + 1 : 0};
+                                     .ran_well = deployment == 0 && service == NULL};
+    if (change != NULL && change->target == next->spec && change->returns_to < next->generation)
+        next->lineage.returns_to = (uint32_t)change->returns_to;
+    if (service != NULL) child_set_revision(next, service->revision);
 }
 
-static void child_create(struct state *state, const Brood__ChildSpec *message, struct spec *spec)
+/* Takes over `spec`. */
+static void replace_spec(const struct state *state, struct child_record *next, struct spec *spec)
 {
-    struct child_record *next = child_record_new(message->name, spec);
+    if (strcmp(next->spec->supervisor, spec->supervisor) != 0) {
+        next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
+        next->rare->stopped_by_supervisor = false;
+        next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
+    }
+    if (next->node != NULL && next->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
+        spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
+        next->held = true; /* the old process outlives the lease, and may no longer overlap */
+    }
+    spec_unref(next->spec);
+    next->spec = spec;
+}
+
+/* The new child takes over the assignment that is ending, so the name cannot run twice. It inherits
+ * nothing else. */
+static struct child_record *successor_of(struct state *state, const struct child_record *removed,
+                                         struct spec *spec)
+{
+    struct child_record *next = child_copy(removed);
+    replace_spec(state, next, spec);
+    next->removing = next->has_run = false;
+    next->restarts = 0;
+    next->wanted_index = state->revision;
+    next->rare->order_index = 0;
+    STRINGS_CLEAR(next->rare, joined);
+    STRINGS_CLEAR(next->rare, kept_folders);
+    child_set_handoff_state(next, NULL, 0);
+    child_reset_restarts(state, next);
+    penalties_forget(state, next->name);
+    shared_string_set(&next->reason, "it starts once the removed child of this name has stopped");
+    return next;
+}
+
+void child_create(struct state *state, const char *name, struct spec *spec,
+                  const struct child_origin *origin)
+{
+    const struct child_record *removed = state_child(state, name), *live = origin->stands_in_for;
+    g_assert(removed == NULL || removed->removing);
+    struct child_record *next =
+        removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
     begin_generation(state, next, NULL);
     next->create_index = state->revision;
-    next->state = BROOD__CHILD_STATE__PENDING;
     next->place = state->made++;
     next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
+    next->desired =
+        origin->stopped ? BROOD__DESIRED__DESIRED_STOPPED : BROOD__DESIRED__DESIRED_RUNNING;
+    if (removed == NULL && origin->stopped) {
+        next->state = BROOD__CHILD_STATE__STOPPED;
+        shared_string_set(&next->reason, REASON_STOPPED);
+    }
+    string_set(&next->rare->pinned_node, origin->pinned_node);
+    next->rare->surge = live != NULL;
+    if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
     state_store_child(state, next, "created");
-    if (next->ordered) sibling_restart_admit(state, next);
+    if (next->ordered && next->state == BROOD__CHILD_STATE__PENDING)
+        sibling_restart_admit(state, next);
+}
+
+/* A spec that is put by hand is taken on trust. But new secrets do not make a release good. */
+static void update_lineage(const struct state *state, struct child_record *next,
+                           const struct child_record *old)
+{
+    struct workload workload;
+    if (next->spec->service != NULL || !state_workload(state, old->name, &workload) ||
+        workload.child == NULL) {
+        begin_generation(state, next, NULL);
+        return;
+    }
+    bool ran_well = workload.newest.lineage.ran_well = workload_ran_well(state, &workload);
+    begin_generation(state, next, history_extend(&workload.newest, next->spec));
+    if (!ran_well && spec_is_same_release(old->spec, next->spec)) next->lineage.ran_well = false;
 }
 
 /* Failures under the old spec say nothing about the new one. */
@@ -227,28 +305,19 @@ static void child_update(struct state *state, const struct child_record *old,
 {
     struct arena arena;
     arena_begin(&arena);
-    const Brood__ChildSpec *before = spec_unpack_in(old->spec, &arena.allocator);
+    const Brood__ChildSpec *before = child_unpack_spec(old, old->spec, &arena.allocator);
     Brood__PlanStep alone = BROOD__PLAN_STEP__INIT;
     if (step == NULL) {
         plan_update(state, old, before, message, &alone);
         step = &alone;
     }
-    if (old->prefetch != NULL) before = spec_unpack_in(child_assigned_spec(old), &arena.allocator);
+    if (old->prefetch != NULL)
+        before = child_unpack_spec(old, child_assigned_spec(old), &arena.allocator);
     struct child_record *next = child_copy(old);
     bool restarts = spec_needs_restart(before, message);
     bool changes_life = restarts || spec_changes_life(before, message);
-    spec_unref(next->spec);
-    next->spec = spec;
-    begin_generation(state, next, history_extend(old, spec));
-    if (strcmp(old->spec->supervisor, spec->supervisor) != 0) {
-        next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
-        next->rare->stopped_by_supervisor = false;
-        next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
-    }
-    if (old->node != NULL && old->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
-        spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
-        next->held = true; /* the old process outlives the lease, and may no longer overlap */
-    }
+    replace_spec(state, next, spec);
+    update_lineage(state, next, old);
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
@@ -264,18 +333,49 @@ void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct
                     const Brood__PlanStep *step, struct apply_result *result)
 {
     const struct child_record *old = state_child(state, message->name);
-    result->created = old == NULL;
-    result->changed = old == NULL || !spec_equal(old->spec, spec);
-    if (old == NULL) child_create(state, message, spec);
+    result->created = old == NULL || old->removing;
+    result->changed = result->created || !spec_equal(old->spec, spec);
+    if (result->created) child_create(state, message->name, spec, &(struct child_origin){0});
     else if (result->changed) child_update(state, old, message, spec, step);
     else spec_unref(spec);
+}
+
+void child_change_spec(struct state *state, const struct child_record *child,
+                       const struct spec *spec)
+{
+    if (spec_equal(child->spec, spec)) return;
+    struct arena arena;
+    arena_begin(&arena);
+    struct child_record *old = child_ref(child); /* the unpacked spec borrows its name */
+    child_update(state, old, child_unpack_spec(old, spec, &arena.allocator), spec_ref(spec), NULL);
+    child_unref(old);
+    arena_end(&arena);
+}
+
+/* New secrets do not end a rollout: its target gets them too. Returns the deployment, or 0 if the
+ * new spec is no such case. */
+static uint64_t amend_secrets(struct state *state, const struct child_record *old,
+                              const struct spec *spec)
+{
+    const struct change *found = old != NULL ? state_change(state, old->name) : NULL;
+    if (found == NULL || found->target == NULL || found->target->service != NULL || old->removing ||
+        spec_equal(old->spec, spec) || !spec_is_same_release(old->spec, spec))
+        return 0;
+    struct change *change = change_edit(state, found);
+    struct spec *target = spec_follow_secrets(change->target, old->spec, spec);
+    change_amend(state, change, target, change->count);
+    spec_unref(target);
+    return change->deployment->head->create_index;
 }
 
 void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
-    child_put_spec(state, command->spec, spec_new(command->spec), NULL, result);
+    struct spec *spec = spec_new(command->spec);
+    state->deployments->acting = amend_secrets(state, result->child, spec);
+    child_put_spec(state, command->spec, spec, NULL, result);
+    state->deployments->acting = 0;
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
 }
@@ -345,7 +445,8 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
     result->child = child_ref(child);
     if (!check_condition(command->condition, child->modify_index, &result->fault)) return false;
-    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) return true;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE)
+        return check_not_managed(child, "", &result->fault);
     if (child->removing) {
         return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
                          child->name);
@@ -486,7 +587,12 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
             child->modify_index != command->items[i]->modify_index) {
             continue; /* decided on stale state */
         }
+        const struct service_record *service = state_service_of(state, child);
         state_remove_child(state, command->items[i]->name);
+        /* A service of jobs goes with the last of them. */
+        if (service != NULL && state_change(state, service->name) == NULL &&
+            !service_has_replicas(state, service->name))
+            state_remove_service(state, service->name);
         result->changed = true;
     }
 }

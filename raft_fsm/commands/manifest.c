@@ -1,122 +1,295 @@
-/* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its children, their
- * order. */
+/* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its services and
+ * children, their order. */
 #include "model/manifest/manifest.h"
-#include "base/hash.h"
 #include "base/little_endian.h"
 #include "base/message.h"
+#include "model/auth/secrets.h"
 #include "model/limits.h"
-#include "model/spec/spec.h"
+#include "model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
-#include <stdlib.h>
+#include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
-static bool is_surge_replica(const struct state *state, const char *name)
-{
-    const struct step *step = state_step(state, name);
-    return step != NULL && strcmp(step->name, name) != 0;
-}
-
-/* The children that the manifest omits: deleted with `prune`, otherwise reported. */
-struct prune {
+/* A manifest while it is checked. */
+struct checking {
     const struct state *state;
     const Brood__ApplyManifest *command;
-    GHashTable *wanted;
     struct apply_result *result;
-    size_t count; /* deleted from the manifest's own supervisor */
+    GHashTable *rules;   /* name → Brood__EntryRule */
+    GHashTable *named;   /* its entries, the children that they adopt, and what it prunes */
+    GHashTable *joining; /* supervisor → how many children it gains */
+    size_t leaving;      /* children that its own supervisor loses */
+    size_t new_children, new_services;
 };
 
-/* A temporary child is a job: it ends, and then its record expires. */
-static bool may_prune(const struct prune *prune, const struct child_record *child)
+static int32_t count_of(const struct checking *checking, const char *name)
 {
-    const Brood__Release *release = prune->command->release;
-    if (g_strcmp0(child->spec->owner, release->owner) != 0 ||
-        child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
-        is_surge_replica(prune->state, child->name))
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, name);
+    return rule != NULL ? rule->count : 0;
+}
+
+/* ------------------------------------------------------------------ entries */
+
+/* Two manifests that name the same thing would take it from each other in turn, and prune it. */
+static bool check_owner(const struct checking *checking, const char *name, const struct spec *old,
+                        const Brood__ChildSpec *spec)
+{
+    struct fault *fault = &checking->result->fault;
+    const char *what = old->service != NULL ? "service" : "child";
+    if (checking->command->adopt || (old->owner != NULL && g_strcmp0(old->owner, spec->owner) == 0))
+        return true;
+    if (old->owner != NULL) {
+        return fault_set(fault, FAULT_CONFLICT, "/children",
+                         "the %s '%s' has the owner '%s': name that owner, or set adopt to take it "
+                         "over",
+                         what, name, old->owner);
+    }
+    if (strcmp(old->supervisor, spec->supervisor) == 0) return true;
+    return fault_set(fault, FAULT_CONFLICT, "/children",
+                     "the %s '%s' belongs to the supervisor '%s', not to '%s': choose another "
+                     "name, or set adopt to take it over",
+                     what, name, old->supervisor, spec->supervisor);
+}
+
+static bool check_entry(const struct checking *checking, const Brood__ChildSpec *spec)
+{
+    const struct state *state = checking->state;
+    struct fault *fault = &checking->result->fault;
+    struct workload old;
+    if (!g_hash_table_add(checking->named, spec->name))
+        return fault_set(fault, FAULT_INVALID, "/children", "a name comes twice");
+    if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
+        !check_blobs_exist(state, spec, "/children", fault))
         return false;
-    if (g_strcmp0(child->spec->supervisor, prune->command->supervisor) == 0) return true;
+    return state_workload(state, spec->name, &old)
+               ? check_owner(checking, spec->name, old.newest.spec, spec)
+               : check_name_free(state, spec->name, "/children", fault);
+}
+
+static void add_joining(struct checking *checking, char *supervisor, size_t count)
+{
+    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor));
+    g_hash_table_insert(checking->joining, supervisor, GSIZE_TO_POINTER(count));
+}
+
+static void add_leaving(struct checking *checking, const struct spec *spec, size_t count)
+{
+    if (g_strcmp0(spec->supervisor, checking->command->supervisor) == 0) checking->leaving += count;
+}
+
+/* Replicas share the secrets of their service, so a child's own would be lost. */
+static bool check_adoption(struct checking *checking, const struct child_record *child,
+                           const Brood__ChildSpec *spec)
+{
+    g_hash_table_add(checking->named, child->name);
+    message_autofree Brood__ChildSpec *own = spec_unpack(child->spec);
+    for (size_t i = 0; i < own->n_secrets; i++)
+        if (secrets_find(spec, own->secrets[i]->key) == NULL)
+            return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
+                             "the child '%s' would become a replica of '%s' and lose its secret "
+                             "'%s': give that secret to the service, or remove it",
+                             child->name, spec->name, own->secrets[i]->key);
+    return check_owner(checking, child->name, child->spec, spec);
+}
+
+static void add_change(Brood__PlanStep *step, const char *field)
+{
+    step->changes = g_renew(char *, step->changes, step->n_changes + 1);
+    step->changes[step->n_changes++] = g_strdup(field);
+}
+
+/* What differs between an existing service and its entry. */
+static void describe_update(const struct checking *checking, const struct service_record *old,
+                            const struct spec *spec, Brood__PlanStep *step)
+{
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, old->name);
+    if (!spec_equal(old->spec, spec)) {
+        message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
+        message_autofree Brood__ChildSpec *after = spec_unpack(spec);
+        const char *field;
+        for (unsigned at = 0; (field = spec_next_change(before, after, &at)) != NULL;)
+            add_change(step, field);
+        plan_step_set_specs(step, old->spec, spec);
+        step->restarts = !old->stopped && spec_needs_restart(before, after);
+        if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);
+    }
+    MESSAGE_SET(step, generation, old->revision + !spec_equal(old->spec, spec));
+    if (old->count != rule->count) add_change(step, "count");
+    if (!service_has_policy(old, checking->command->release->update, old->start_first))
+        add_change(step, "update");
+    if (old->start_first != (rule->start_first != 0)) add_change(step, "start_first");
+}
+
+static Brood__PlanStep *service_step(struct checking *checking, const struct spec *spec,
+                                     const struct replica_plan *replicas)
+{
+    const struct service_record *old = state_service(checking->state, spec->service);
+    g_autoptr(GPtrArray) present = workload_children(checking->state, spec->service);
+    Brood__PlanStep *step = plan_step_new(spec->service, "create");
+    MESSAGE_SET(step, service, true);
+    MESSAGE_SET(step, count, replicas->wanted);
+    MESSAGE_SET(step, previous_count, present->len);
+    MESSAGE_SET(step, generation, 1);
+    checking->new_services += old == NULL;
+    if (old == NULL) return step;
+    add_leaving(checking, old->spec, present->len - replicas->kept);
+    describe_update(checking, old, spec, step);
+    bool is_uneven = replicas->outdated > 0 || replicas->kept != replicas->wanted ||
+                     replicas->kept != present->len;
+    if (step->n_changes == 0 && is_uneven) add_change(step, "replicas");
+    step->restarts = replicas->outdated > 0 && (step->restarts || spec_equal(old->spec, spec));
+    string_set(&step->action, step->n_changes > 0 ? "update" : "none");
+    return step;
+}
+
+/* NULL with a fault. */
+static Brood__PlanStep *plan_service(struct checking *checking, const Brood__ChildSpec *message)
+{
+    struct spec *spec = spec_new(message);
+    int32_t count = count_of(checking, message->name);
+    g_autoptr(GPtrArray) adopted = g_ptr_array_new();
+    struct replica_plan replicas = {.field = "/children",
+                                    .adopted = count != COUNT_PER_NODE ? adopted : NULL};
+    bool fits = plan_replicas(checking->state, spec, count, &replicas, &checking->result->fault);
+    for (guint i = 0; fits && i < adopted->len; i++)
+        fits = check_adoption(checking, adopted->pdata[i], message);
+    add_joining(checking, message->supervisor, replicas.joining);
+    checking->new_children += replicas.missing;
+    Brood__PlanStep *step = fits ? service_step(checking, spec, &replicas) : NULL;
+    spec_unref(spec);
+    return step;
+}
+
+static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
+                        Brood__PlanStep *step)
+{
+    const struct child_record *old = state_child(checking->state, spec->name);
+    const struct service_record *replaced = state_service(checking->state, spec->name);
+    checking->new_children += old == NULL;
+    add_joining(checking, spec->supervisor,
+                old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0);
+    if (replaced == NULL) return;
+    MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
+    add_change(step, "count");
+    if (strcmp(step->action, "none") == 0) string_set(&step->action, "update");
+}
+
+/* One step for each entry, in their order. The children are planned together. */
+static bool plan_entries(struct checking *checking)
+{
+    const Brood__ApplyManifest *command = checking->command;
+    g_autoptr(GPtrArray) specs = g_ptr_array_new();
+    g_autoptr(GPtrArray) steps = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < command->n_children; i++) {
+        if (!check_entry(checking, command->children[i])) return false;
+        if (command->children[i]->service == NULL) g_ptr_array_add(specs, command->children[i]);
+    }
+    plan_puts(checking->state, (Brood__ChildSpec **)specs->pdata, specs->len, steps);
+    for (size_t i = 0, child = 0; i < command->n_children; i++) {
+        const Brood__ChildSpec *spec = command->children[i];
+        Brood__PlanStep *step = spec->service != NULL ? plan_service(checking, spec)
+                                                      : g_steal_pointer(&steps->pdata[child++]);
+        if (step == NULL) return false;
+        if (spec->service == NULL) count_child(checking, spec, step);
+        g_ptr_array_add(checking->result->plan, step);
+    }
+    return true;
+}
+
+static bool is_stopped(const struct state *state, const char *name)
+{
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        if (child->desired == BROOD__DESIRED__DESIRED_RUNNING ||
+            child->state == BROOD__CHILD_STATE__COMPLETED)
+            return false;
+    }
+    return children->len > 0;
+}
+
+/* The rollout would only wait for its deadline. */
+static bool check_predecessors(const struct checking *checking)
+{
+    for (size_t i = 0; i < checking->command->n_children; i++) {
+        const Brood__PlanStep *step = checking->result->plan->pdata[i];
+        const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, step->name);
+        for (size_t j = 0; rule != NULL && j < rule->n_after; j++) {
+            const char *other = rule->after[j]->name;
+            if (strcmp(step->action, "none") != 0 && is_stopped(checking->state, other))
+                return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
+                                 "'%s' comes after '%s', which is stopped: start or remove '%s' "
+                                 "first",
+                                 step->name, other, other);
+        }
+    }
+    return true;
+}
+
+/* ------------------------------------------------------------------ pruning */
+
+/* Temporary children are jobs: they end, and then their records expire. */
+static bool may_prune(const Brood__ApplyManifest *command, const struct spec *spec)
+{
+    const Brood__Release *release = command->release;
+    if (g_strcmp0(spec->owner, release->owner) != 0 ||
+        spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return false;
+    if (g_strcmp0(spec->supervisor, command->supervisor) == 0) return true;
     for (size_t i = 0; i < release->n_keep_supervisors; i++)
         if (strcmp(release->keep_supervisors[i], "*") == 0 ||
-            strcmp(release->keep_supervisors[i], child->spec->supervisor) == 0)
+            strcmp(release->keep_supervisors[i], spec->supervisor) == 0)
             return false;
+    return release->owner != NULL;
+}
+
+/* What the manifest omits is deleted with `prune`, and otherwise reported. False: enough are. */
+static bool note_omitted(struct checking *checking, const char *name, const struct spec *spec)
+{
+    struct apply_result *result = checking->result;
+    if (!may_prune(checking->command, spec) || !g_hash_table_add(checking->named, (char *)name))
+        return true;
+    if (!checking->command->prune) {
+        g_ptr_array_add(result->left_over, g_strdup(name));
+        return result->left_over->len < LIMIT_MANIFEST_CHILDREN;
+    }
+    Brood__PlanStep *step = plan_step_new(name, "delete");
+    if (spec->service != NULL) {
+        const struct service_record *service = state_service(checking->state, name);
+        MESSAGE_SET(step, service, true);
+        MESSAGE_SET(step, count, 0);
+        MESSAGE_SET(step, previous_count, state_service_counts(checking->state, service).replicas);
+    }
+    add_leaving(checking, spec, spec->service != NULL ? step->previous_count : 1);
+    g_ptr_array_add(result->plan, step);
     return true;
 }
 
-static bool visit_prune(const struct child_record *child, void *data)
+static bool visit_omitted_service(const struct service_record *service, void *checking)
 {
-    struct prune *prune = data;
-    if (g_hash_table_contains(prune->wanted, child->name) || child->removing ||
-        !may_prune(prune, child))
-        return true;
-    if (prune->command->prune) {
-        g_ptr_array_add(prune->result->plan, plan_step_new(child->name, "delete"));
-        g_hash_table_add(prune->wanted, child->name); /* once */
-        prune->count += g_strcmp0(child->spec->supervisor, prune->command->supervisor) == 0;
-        return true;
-    }
-    g_ptr_array_add(prune->result->left_over, g_strdup(child->name));
-    return prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN;
+    return note_omitted(checking, service->name, service->spec);
 }
 
-/* A manifest without a supervisor owns no other children. But a lower `count` leaves the higher
- * numbers behind, and those are reported. */
-static void find_higher_numbers(const struct state *state, const Brood__ApplyManifest *command,
-                                struct prune *prune)
+static bool visit_omitted_child(const struct child_record *child, void *data)
 {
-    for (size_t i = 0; i < command->n_children; i++) {
-        uint64_t number = 0;
-        g_autofree char *stem = replica_stem(command->children[i]->name, &number);
-        while (stem != NULL && prune->result->left_over->len < LIMIT_MANIFEST_CHILDREN) {
-            g_autofree char *next = g_strdup_printf("%s%" G_GUINT64_FORMAT, stem, ++number);
-            const struct child_record *child = state_child(state, next);
-            if (child == NULL || g_hash_table_contains(prune->wanted, next) ||
-                strcmp(child->spec->supervisor, command->children[i]->supervisor) != 0) {
-                break;
-            }
-            visit_prune(child, prune);
-        }
-    }
+    struct checking *checking = data;
+    return child->spec->service != NULL || child->rare->surge || child->removing ||
+           state_service(checking->state, child->name) != NULL ||
+           note_omitted(checking, child->name, child->spec);
 }
 
-/* Two manifests that name the same child would take it from each other in turn, and prune it. */
-static bool check_owner(const struct child_record *old, const Brood__ChildSpec *spec, bool adopt,
-                        struct apply_result *result)
+/* A manifest with neither an owner nor a supervisor omits nothing. */
+static void find_omitted(struct checking *checking)
 {
-    const char *owner = old->spec->owner;
-    if (adopt || (owner != NULL && g_strcmp0(owner, spec->owner) == 0)) return true;
-    if (owner != NULL) {
-        return fault_set(
-            &result->fault, FAULT_CONFLICT, "/children",
-            "the child '%s' has the owner '%s': name that owner, or set adopt to take it over",
-            old->name, owner);
-    }
-    if (strcmp(old->spec->supervisor, spec->supervisor) == 0) return true;
-    return fault_set(&result->fault, FAULT_CONFLICT, "/children",
-                     "the child '%s' belongs to the supervisor '%s', not to '%s': choose another "
-                     "name, or set adopt to take it over",
-                     old->name, old->spec->supervisor, spec->supervisor);
+    const char *owner = checking->command->release->owner;
+    const char *supervisor = checking->command->supervisor;
+    if (owner == NULL && supervisor == NULL) return;
+    state_each_service(checking->state, NULL, visit_omitted_service, checking);
+    if (owner != NULL) state_each_owned(checking->state, owner, visit_omitted_child, checking);
+    else state_each_supervised(checking->state, supervisor, visit_omitted_child, checking);
 }
 
-static bool check_children(const struct state *state, const Brood__ApplyManifest *command,
-                           struct apply_result *result, GHashTable *joining)
-{
-    for (size_t i = 0; i < command->n_children; i++) {
-        const Brood__ChildSpec *spec = command->children[i];
-        const struct child_record *old = state_child(state, spec->name);
-        if (is_surge_replica(state, spec->name))
-            return fault_set(&result->fault, FAULT_CONFLICT, "/children",
-                             "'%s' is the stand-in of a rollout", spec->name);
-        if (old != NULL && !check_not_removing(old, "/children", &result->fault)) return false;
-        if (old == NULL && !check_name_free(state, spec->name, "/children", result)) return false;
-        if (!check_blobs_exist(state, spec, "/children", &result->fault)) return false;
-        if (old != NULL && !check_owner(old, spec, command->adopt, result)) return false;
-        if (old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0) {
-            size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, spec->supervisor));
-            g_hash_table_insert(joining, spec->supervisor, GSIZE_TO_POINTER(count + 1));
-        }
-    }
-    plan_puts(state, command->children, command->n_children, result->plan);
-    return true;
-}
+/* --------------------------------------------------------------- supervisor */
 
 /* The manifest's PutSupervisor; its spec is NULL if there is none. A manifest that names a
  * supervisor without settings creates it, or resets what an earlier manifest set; that spec is
@@ -168,156 +341,181 @@ static bool check_its_supervisor(const struct state *state, const Brood__ApplyMa
     return fits;
 }
 
-/* ------------------------------------------------------------------ order */
-
-/* A child, and its position in the manifest. */
-struct rank {
-    const struct child_record *child; /* NULL: not created yet, so it sorts last */
-    const char *supervisor;
-    size_t position;
-};
-
-static int compare_ranks(const void *a, const void *b)
-{
-    const struct rank *left = a, *right = b;
-    int supervisors = strcmp(left->supervisor, right->supervisor);
-    if (supervisors != 0) return supervisors;
-    if (left->child != NULL && right->child != NULL)
-        return child_compare_order(left->child, right->child);
-    if ((left->child == NULL) != (right->child == NULL)) return left->child == NULL ? 1 : -1;
-    return left->position < right->position ? -1 : 1;
-}
-
-static int compare_positions(const void *a, const void *b)
-{
-    const struct rank *left = a, *right = b;
-    int supervisors = strcmp(left->supervisor, right->supervisor);
-    return supervisors != 0 ? supervisors : left->position < right->position ? -1 : 1;
-}
-
-/* The manifest's children permute their existing places among their siblings: `given[i]` gets the
- * place of `had[i]`. Both are for g_free. */
-static void share_places(const struct state *state, const Brood__ApplyManifest *command,
-                         struct rank **had, struct rank **given)
-{
-    size_t count = command->n_children;
-    *had = g_new(struct rank, count + 1);
-    for (size_t i = 0; i < count; i++) {
-        const Brood__ChildSpec *spec = command->children[i];
-        (*had)[i] = (struct rank){state_child(state, spec->name), spec->supervisor, i};
-    }
-    *given = g_memdup2(*had, (count + 1) * sizeof **had);
-    qsort(*had, count, sizeof **had, compare_ranks);
-    qsort(*given, count, sizeof **given, compare_positions);
-}
-
-/* It does not under one_for_one. */
-static bool order_matters(const struct state *state, const char *supervisor_name)
-{
-    const struct supervisor_record *supervisor = state_supervisor(state, supervisor_name);
-    return supervisor != NULL && supervisor_is_ordered(supervisor);
-}
-
-/* Whether the child's place changes. */
-static bool is_out_of_order(const struct state *state, const struct rank *had,
-                            const struct rank *given)
-{
-    return had->position != given->position && order_matters(state, had->supervisor);
-}
-
-/* Most children have the supervisor of the one before them, which need not be checked again. */
+/* Most entries have the supervisor of the one before them, which need not be checked again. */
 static bool repeats_supervisor(const Brood__ApplyManifest *command, size_t i)
 {
     return i > 0 &&
            strcmp(command->children[i]->supervisor, command->children[i - 1]->supervisor) == 0;
 }
 
-static bool has_ordered(const struct state *state, const Brood__ApplyManifest *command)
+/* In the order of the entries, not of the hash, so that every server finds the same fault first. */
+static bool check_rooms(const struct checking *checking)
 {
-    for (size_t i = 0; i < command->n_children; i++)
-        if (!repeats_supervisor(command, i) &&
-            order_matters(state, command->children[i]->supervisor))
-            return true;
-    return false;
+    const struct state *state = checking->state;
+    const Brood__ApplyManifest *command = checking->command;
+    struct fault *fault = &checking->result->fault;
+    const struct change *replaced = NULL;
+    for (size_t i = 0; i < command->n_children; i++) {
+        if (replaced == NULL) replaced = state_change(state, command->children[i]->name);
+        if (repeats_supervisor(command, i)) continue;
+        const char *supervisor = command->children[i]->supervisor;
+        size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor));
+        if (!check_room(state, command, supervisor, count, checking->leaving, fault)) return false;
+    }
+    if (checking->new_services > 0 &&
+        state_service_count(state) + checking->new_services > LIMIT_SERVICES)
+        return fault_set(fault, FAULT_LIMIT, "/children",
+                         "the cluster may have no more than %d services", LIMIT_SERVICES);
+    return check_cluster_room(state, checking->new_children, "/children", fault) &&
+           (!manifest_is_gradual(command) || check_deployment_room(state, replaced, fault));
+}
+
+/* -------------------------------------------------------------------- order */
+
+/* The names of the manifest's children whose supervisor has an order, for g_strfreev; or NULL if
+ * there are none. Adds each to `siblings`, unless that is NULL. */
+static char **ordered_children(const struct state *state, const Brood__ApplyManifest *command,
+                               GArray *siblings)
+{
+    g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
+    GPtrArray *names = g_ptr_array_new();
+    bool is_ordered = false;
+    for (size_t i = 0; i < command->n_children; i++) {
+        const Brood__ChildSpec *spec = command->children[i];
+        if (!repeats_supervisor(command, i)) {
+            const struct supervisor_record *supervisor = state_supervisor(state, spec->supervisor);
+            is_ordered = supervisor != NULL && supervisor_is_ordered(supervisor);
+        }
+        const Brood__EntryRule *rule = g_hash_table_lookup(rules, spec->name);
+        int32_t count = !is_ordered             ? 0
+                        : spec->service == NULL ? 1
+                        : rule != NULL          ? rule->count
+                                                : 0;
+        for (int32_t j = 0; j < count; j++) {
+            char *name = spec->service != NULL ? replica_name(spec->name, (uint32_t)j)
+                                               : g_strdup(spec->name);
+            struct sibling sibling = {state_child(state, name), spec->supervisor, names->len};
+            if (siblings != NULL) g_array_append_val(siblings, sibling);
+            g_ptr_array_add(names, name);
+        }
+    }
+    if (names->len > 0) g_ptr_array_add(names, NULL);
+    return (char **)g_ptr_array_free(names, names->len == 0);
 }
 
 static bool changes_order(const struct state *state, const Brood__ApplyManifest *command)
 {
-    if (!has_ordered(state, command)) return false;
-    g_autofree struct rank *had = NULL, *given = NULL;
-    bool changes = false;
-    share_places(state, command, &had, &given);
-    for (size_t i = 0; i < command->n_children && !changes; i++)
-        changes = is_out_of_order(state, &had[i], &given[i]);
-    return changes;
+    g_autoptr(GArray) siblings = g_array_new(FALSE, FALSE, sizeof(struct sibling));
+    g_strfreev(ordered_children(state, command, siblings));
+    return !siblings_are_in_order(siblings);
 }
 
-/* Of the children that are there: those that a rollout creates later come last. */
-static void set_order(struct state *state, const Brood__ApplyManifest *whole)
+/* ------------------------------------------------------------------ plan id */
+
+static void sum_text(GChecksum *sum, const char *text)
 {
-    if (!has_ordered(state, whole)) return;
-    g_autoptr(GPtrArray) ordered = g_ptr_array_new();
-    for (size_t i = 0; i < whole->n_children; i++) {
-        const struct child_record *child = state_child(state, whole->children[i]->name);
-        if (child != NULL && child->ordered) g_ptr_array_add(ordered, whole->children[i]);
-    }
-    const Brood__ApplyManifest *command = &(Brood__ApplyManifest){
-        .children = (Brood__ChildSpec **)ordered->pdata, .n_children = ordered->len};
-    g_autofree struct rank *had = NULL, *given = NULL;
-    g_autoptr(GPtrArray) changed = g_ptr_array_new();
-    share_places(state, command, &had, &given);
-    for (size_t i = 0; i < command->n_children; i++) {
-        if (!is_out_of_order(state, &had[i], &given[i])) continue;
-        struct child_record *next = child_copy(given[i].child);
-        next->rare->order_index = child_order_index(had[i].child);
-        next->place = had[i].child->place;
-        g_ptr_array_add(changed, next);
-    }
-    for (guint i = 0; i < changed->len; i++) /* last, because storing frees the old records */
-        state_store_child(state, g_ptr_array_index(changed, i), NULL);
+    g_checksum_update(sum, (const guchar *)text, (gssize)strlen(text) + 1);
 }
 
-/* ------------------------------------------------------------------ all of it */
-
-/* All that it creates must fit the cluster. */
-static bool check_count(const struct state *state, struct apply_result *result)
+static void sum_number(GChecksum *sum, uint64_t number)
 {
-    size_t count = state_child_count(state);
-    for (guint i = 0; i < result->plan->len; i++) {
-        const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
-        if (strcmp(step->action, "create") == 0) count += 1;
-    }
-    if (count <= LIMIT_CHILDREN || count == state_child_count(state)) return true;
-    return fault_set(&result->fault, FAULT_LIMIT, "/children",
-                     "the cluster would have %zu children, and %d are allowed", count,
-                     LIMIT_CHILDREN);
+    uint8_t bytes[8];
+    little_endian_put(bytes, number, sizeof bytes);
+    g_checksum_update(sum, bytes, sizeof bytes);
 }
 
-/* Sets `changed` and `plan_id`. The id covers nothing but the plan's own children, so another
+static void sum_message(GChecksum *sum, const ProtobufCMessage *message)
+{
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(message, &size);
+    sum_number(sum, size);
+    g_checksum_update(sum, packed, (gssize)size);
+}
+
+/* Without the values of secrets: a reviewer does not see them, and the id would let one test
+ * guesses. */
+static void sum_spec(GChecksum *sum, const Brood__ChildSpec *spec)
+{
+    Brood__ChildSpec bare = *spec;
+    bare.n_secrets = 0;
+    sum_message(sum, &bare.base);
+    for (size_t i = 0; i < spec->n_secrets; i++)
+        sum_text(sum, spec->secrets[i]->key);
+}
+
+/* What the step finds in place. */
+static void sum_step(GChecksum *sum, const struct state *state, const Brood__PlanStep *step)
+{
+    struct workload old;
+    const struct step *pending = state_step(state, step->name);
+    bool waits = pending != NULL && pending->state == STEP(WAITING);
+    sum_text(sum, step->name);
+    sum_text(sum, step->action);
+    for (size_t i = 0; i < step->n_changes; i++)
+        sum_text(sum, step->changes[i]);
+    sum_number(sum, waits ? pending->change->deployment->head->create_index : 0);
+    if (!state_workload(state, step->name, &old)) return;
+    sum_number(sum, old.service != NULL ? old.service->create_index : old.child->create_index);
+    sum_number(sum, old.newest.number);
+    sum_number(sum, old.service != NULL ? (uint64_t)old.service->count : 0);
+}
+
+/* Covers what the manifest asks for, and what it would replace. It covers nothing else, so another
  * team's release does not void it. */
+static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest *command,
+                           const struct apply_result *result)
+{
+    g_autoptr(GChecksum) sum = g_checksum_new(G_CHECKSUM_SHA256);
+    Brood__Release release = BROOD__RELEASE__INIT;
+    Brood__ApplyManifest settings = BROOD__APPLY_MANIFEST__INIT;
+    release.update = command->release->update;
+    settings.release = &release;
+    settings.supervisor_spec = command->supervisor_spec;
+    settings.rules = command->rules;
+    settings.n_rules = command->n_rules;
+    sum_message(sum, &settings.base);
+    sum_text(sum, result->supervisor_action);
+    for (guint i = 0; i < result->plan->len; i++) {
+        const Brood__PlanStep *step = result->plan->pdata[i];
+        sum_step(sum, state, step);
+        if (i < command->n_children && strcmp(step->action, "none") != 0)
+            sum_spec(sum, command->children[i]);
+    }
+    uint8_t digest[32];
+    g_checksum_get_digest(sum, digest, &(gsize){sizeof digest});
+    return little_endian_get(digest, 8);
+}
+
+/* ---------------------------------------------------------------- all of it */
+
+/* Sets `changed` and `plan_id`. */
 static bool check_plan(const struct state *state, const Brood__ApplyManifest *command,
                        struct apply_result *result)
 {
-    bool changes = strcmp(result->supervisor_action, "none") != 0;
-    uint64_t id = hash_string(HASH_INIT, result->supervisor_action);
-    for (guint i = 0; i < result->plan->len; i++) {
-        const Brood__PlanStep *step = result->plan->pdata[i];
-        const struct child_record *child = state_child(state, step->name);
-        const struct step *pending = state_step(state, step->name);
-        uint8_t version[24] = {0};
-        if (child != NULL) little_endian_put(version, child->create_index, 8);
-        if (child != NULL) little_endian_put(version + 8, child->generation, 8);
-        if (pending != NULL && pending->state == STEP(WAITING))
-            little_endian_put(version + 16, pending->deployment->head->create_index, 8);
-        id = hash_bytes(hash_string(hash_string(id, step->name), step->action), version,
-                        sizeof version);
-        changes = changes || strcmp(step->action, "none") != 0;
-    }
+    uint64_t id = plan_id_of(state, command, result);
     if (command->has_if_plan && command->if_plan != id)
         return fault_set(&result->fault, FAULT_PRECONDITION, "/if_plan",
-                         "children of this manifest have changed since that plan was made");
+                         "this is not the plan that was reviewed: the manifest is different, or "
+                         "what it replaces has changed since");
     result->plan_id = id;
-    result->changed = changes;
+    result->changed = strcmp(result->supervisor_action, "none") != 0;
+    for (guint i = 0; i < result->plan->len && !result->changed; i++)
+        result->changed = strcmp(((Brood__PlanStep *)result->plan->pdata[i])->action, "none") != 0;
+    return true;
+}
+
+/* A log entry need not come from manifest_from_json. */
+static bool check_form(const struct checking *checking)
+{
+    for (size_t i = 0; i < checking->command->n_children; i++) {
+        const Brood__ChildSpec *spec = checking->command->children[i];
+        const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, spec->name);
+        bool is_counted = rule != NULL && rule->has_count;
+        if (g_strcmp0(spec->service, is_counted ? spec->name : NULL) != 0 ||
+            (is_counted && !count_is_valid(rule->count)))
+            return fault_set(&checking->result->fault, FAULT_INVALID, "/children",
+                             "the count of '%s' is invalid", spec->name);
+    }
     return true;
 }
 
@@ -332,33 +530,18 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     }
     if (!check_its_supervisor(state, command, result)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
-    g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
-    if (!check_children(state, command, result, joining) || !check_count(state, result))
-        return false;
-    struct prune prune = {.state = state, .command = command, .wanted = wanted, .result = result};
     result->left_over = g_ptr_array_new_with_free_func(g_free);
-    for (size_t i = 0; i < command->n_children; i++)
-        if (!g_hash_table_add(wanted, command->children[i]->name))
-            return fault_set(&result->fault, FAULT_INVALID, "/children", "a name comes twice");
-    const char *owner = command->release->owner;
-    if (owner != NULL) state_each_owned(state, owner, visit_prune, &prune);
-    else if (command->supervisor != NULL)
-        state_each_supervised(state, command->supervisor, visit_prune, &prune);
-    else find_higher_numbers(state, command, &prune);
-    /* In the order of the children, not of the hash, so that every server finds the same fault
-     * first. */
-    for (size_t i = 0; i < command->n_children; i++) {
-        if (repeats_supervisor(command, i)) continue;
-        const char *supervisor = command->children[i]->supervisor;
-        size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(joining, supervisor));
-        if (!check_room(state, command, supervisor, count, prune.count, &result->fault))
-            return false;
-    }
+    g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
+    g_autoptr(GHashTable) named = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
+    struct checking checking = {state, command, result, rules, named, joining, .leaving = 0};
+    if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking))
+        return false;
+    find_omitted(&checking);
+    if (!check_rooms(&checking)) return false;
     if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";
-    return check_deployment_room(state, command, &result->fault) &&
-           check_plan(state, command, result);
+    return check_plan(state, command, result);
 }
 
 static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command)
@@ -371,26 +554,18 @@ static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *
     apply_result_clear(&inner);
 }
 
-/* A new reference. A deployment that this command has made has packed the spec already. */
-static struct spec *stored_form(const struct state *state, const Brood__ChildSpec *message)
-{
-    const struct step *step = state_step(state, message->name);
-    bool is_packed = step != NULL && step->deployment->head->create_index == state->revision &&
-                     strcmp(step->name, message->name) == 0;
-    return is_packed ? spec_ref(step->target) : spec_new(message);
-}
-
-static void change_all(struct state *state, const Brood__ApplyManifest *command,
-                       const struct apply_result *result)
+/* Without `update`, the children that are no replicas change exactly as the plan says. */
+static void change_children(struct state *state, const Brood__ApplyManifest *command,
+                            const struct apply_result *result)
 {
     state->deployments->acting = result->deployment;
     for (guint i = 0; i < result->plan->len; i++) {
         const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
+        const struct change *change = state_change(state, step->name);
         struct apply_result inner = {0};
+        if (step->service || strcmp(step->action, "none") == 0) continue;
         if (i >= command->n_children) child_remove(state, state_child(state, step->name));
-        else if (strcmp(step->action, "none") != 0)
-            child_put_spec(state, command->children[i], stored_form(state, command->children[i]),
-                           step, &inner);
+        else child_put_spec(state, command->children[i], spec_ref(change->target), step, &inner);
     }
     state->deployments->acting = 0;
 }
@@ -401,7 +576,12 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
     if (!check_apply_manifest(state, command, result)) return;
     deployment_of_manifest(state, command, result);
     put_its_supervisor(state, command);
-    if (manifest_is_gradual(command)) deployments_advance(state);
-    else change_all(state, command, result);
-    set_order(state, command);
+    if (!manifest_is_gradual(command)) change_children(state, command, result);
+    char **order = ordered_children(state, command, NULL);
+    if (order != NULL) siblings_set_order(state, order);
+    /* The deployment needs it for the children that it creates later. */
+    if (result->deployment == state->revision)
+        deployment_edit(state, state_deployment(state, result->deployment))->order = order;
+    else g_strfreev(order);
+    deployments_advance(state);
 }

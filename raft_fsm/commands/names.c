@@ -12,11 +12,13 @@ static uint64_t modify_index(const struct name_record *record)
 }
 
 bool check_name_free(const struct state *state, const char *name, const char *field,
-                     struct apply_result *result)
+                     struct fault *fault)
 {
+    if (state_service(state, name) != NULL)
+        return fault_set(fault, FAULT_EXISTS, field, "a service has the name '%s'", name);
     const struct name_record *record = state_name(state, name);
     if (record == NULL) return true;
-    return fault_set(&result->fault, FAULT_EXISTS, field,
+    return fault_set(fault, FAULT_EXISTS, field,
                      "the name '%s' is registered for something at %s, which brood does not run",
                      name, record->spec->address);
 }
@@ -35,6 +37,8 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
         return fault_set(&result->fault, FAULT_EXISTS, "/name", "a child has the name '%s'",
                          child->name);
     }
+    if (old == NULL && !check_name_free(state, command->name, "/name", &result->fault))
+        return false;
     if (old != NULL) result->name = name_ref(old);
     if (!check_condition(command->condition, modify_index(old), &result->fault)) return false;
     if (old == NULL && state_name_count(state) >= LIMIT_NAMES) {

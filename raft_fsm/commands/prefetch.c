@@ -40,7 +40,7 @@ bool prefetch_has_changes(const struct child_record *child, const Brood__ChildSt
 static bool waits_for_rollout(const struct state *state, const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);
-    if (step != NULL) return step->deployment->gradual;
+    if (step != NULL) return step->change->deployment->gradual;
     if (child->lineage.deployment == 0) return false;
     const struct deployment *ended = state_deployment(state, child->lineage.deployment);
     return ended == NULL || ended->gradual;

@@ -3,7 +3,8 @@
 #include "model/auth/secrets.h"
 #include "base/message.h"
 #include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/workload.h"
 #include <string.h>
 
 /* Whoever may write `requested` could also have written `other`, which has the same name. */
@@ -14,16 +15,16 @@ static bool is_within_scope(const Brood__ChildSpec *requested, const struct spec
     return strcmp(requested->supervisor, other->supervisor) == 0;
 }
 
-/* The spec whose secrets a write keeps; NULL for a new child. During a rollout that is the one on
- * its way, or the replicas would end up with different secrets. */
+/* The spec whose secrets a write keeps; NULL for a new name. During a rollout that is the one on
+ * its way. A child that becomes a service keeps its secrets, and so does the reverse. */
 static const struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *requested)
 {
-    const struct step *step = state_step(state, requested->name);
-    if (step != NULL && step->target != NULL && step->state != STEP(SKIPPED) &&
-        strcmp(step->name, requested->name) == 0 && is_within_scope(requested, step->target))
-        return step->target;
-    const struct child_record *child = state_child(state, requested->name);
-    return child != NULL ? child->spec : NULL;
+    const struct change *change = state_change(state, requested->name);
+    if (change != NULL && change->target != NULL && is_within_scope(requested, change->target) &&
+        !(change_is_job(change) && change->deployment->head->rolling_back))
+        return change->target;
+    struct workload workload;
+    return state_workload(state, requested->name, &workload) ? workload.newest.spec : NULL;
 }
 
 static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs, size_t count)
@@ -35,34 +36,20 @@ static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs,
     return false;
 }
 
-/* As `count` makes them: NAME-2 and NAME-3, alike in all else. */
-static bool is_next_replica(const Brood__ChildSpec *previous, const Brood__ChildSpec *spec)
-{
-    const char *dash = strrchr(previous->name, '-');
-    guint64 number;
-    if (dash == NULL || !g_ascii_string_to_unsigned(dash + 1, 10, 0, G_MAXINT, &number, NULL))
-        return false;
-    g_autofree char *name = g_strdup_printf("%.*s-%" G_GUINT64_FORMAT, (int)(dash - previous->name),
-                                            previous->name, number + 1);
-    Brood__ChildSpec renamed = *previous;
-    renamed.name = name;
-    return message_equal(&renamed.base, &spec->base);
-}
-
 bool command_merge_secrets(const struct state *state, const Brood__Command *command,
                            Brood__Command **merged, struct fault *fault)
 {
     size_t count;
     Brood__ChildSpec **requested = secrets_specs_of(command, &count);
+    /* This one has no whole spec, and merges its secrets itself. */
+    if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) return true;
     if (!touches_secrets(state, requested, count)) return true;
     message_autofree Brood__Command *copy = message_copy(&command->base);
     Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
     for (size_t i = 0; i < count; i++) {
         const struct spec *stored = stored_spec(state, specs[i]);
         message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
-        /* A higher `count` must not start replicas without the secrets of the others. */
-        bool inherits = own == NULL && i > 0 && is_next_replica(requested[i - 1], requested[i]);
-        if (secrets_merge(specs[i], inherits ? specs[i - 1] : own, state->at_ms, fault)) continue;
+        if (secrets_merge(specs[i], own, state->at_ms, fault)) continue;
         /* Its position in the document is not known any more. */
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
             g_strlcpy(fault->field, "/children", sizeof fault->field);

@@ -131,7 +131,7 @@ static const char *find_other_node(struct puts *puts, const struct put *put, GHa
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
     const struct child_record *old = put->old;
-    if (puts->comparisons >= COMPARISONS_MAX) return;
+    if (puts->comparisons >= COMPARISONS_MAX || old->rare->pinned_node != NULL) return;
     const struct node_record *node = state_node(puts->state, old->node);
     bool too_old = node_is_too_old(node, spec_level(put->spec));
     if (put->spec->placement == NULL && !too_old) return;
@@ -167,6 +167,17 @@ Brood__PlanStep *plan_step_new(const char *name, const char *action)
     return step;
 }
 
+static ProtobufCBinaryData copy_bytes(const struct spec *spec)
+{
+    return (ProtobufCBinaryData){spec->size, g_memdup2(spec->packed, spec->size)};
+}
+
+void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before, const struct spec *after)
+{
+    MESSAGE_SET(step, before, copy_bytes(before));
+    MESSAGE_SET(step, after, copy_bytes(after));
+}
+
 static bool changes_placement(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
     const char *field;
@@ -181,7 +192,7 @@ static void plan_effects(struct puts *puts, struct put *put, const Brood__ChildS
 {
     const struct child_record *old = put->old;
     message_autofree Brood__ChildSpec *outgoing =
-        old->prefetch != NULL ? spec_unpack(old->prefetch->outgoing) : NULL;
+        old->prefetch != NULL ? child_unpack_spec(old, old->prefetch->outgoing, NULL) : NULL;
     const Brood__ChildSpec *running = outgoing != NULL ? outgoing : stored;
     step->restarts = runs_again(old, running, put->spec);
     if (old->node == NULL || old->want_down) return;
@@ -204,9 +215,9 @@ void plan_update(const struct state *state, const struct child_record *old,
 static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
 {
     const struct child_record *old = put->old;
-    if (old == NULL) {
+    if (old == NULL || old->removing) {
         Brood__PlanStep *step = plan_step_new(put->spec->name, "create");
-        MESSAGE_SET(step, generation, 1);
+        MESSAGE_SET(step, generation, old != NULL ? old->generation + 1 : 1);
         return step;
     }
     size_t size;
@@ -223,10 +234,8 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     step->changes = changes; /* freed with the step, string by string */
     MESSAGE_SET(step, generation, old->generation + (step->n_changes > 0 ? 1 : 0));
     if (step->n_changes > 0) {
-        step->has_before = step->has_after = true;
-        step->before =
-            (ProtobufCBinaryData){old->spec->size, g_memdup2(old->spec->packed, old->spec->size)};
-        step->after = (ProtobufCBinaryData){size, g_steal_pointer(&packed)};
+        MESSAGE_SET(step, before, copy_bytes(old->spec));
+        MESSAGE_SET(step, after, ((ProtobufCBinaryData){size, g_steal_pointer(&packed)}));
         plan_effects(puts, put, before, step);
     }
     return step;

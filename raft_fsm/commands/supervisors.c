@@ -3,6 +3,7 @@
 #include "model/limits.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
 static bool is_removing(const struct supervisor_slot *slot, const char *field, struct fault *fault)
@@ -127,10 +128,27 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
     return true;
 }
 
+struct supervised {
+    const char *supervisor;
+    GPtrArray *names;
+};
+
+static bool collect_service(const struct service_record *service, void *data)
+{
+    const struct supervised *supervised = data;
+    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
+        g_ptr_array_add(supervised->names, g_strdup(service->name));
+    return true;
+}
+
 void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor *command,
                              struct apply_result *result)
 {
     if (!check_delete_supervisor(state, command, result) || !result->changed) return;
+    g_autoptr(GPtrArray) services = g_ptr_array_new_with_free_func(g_free);
+    state_each_service(state, NULL, collect_service, &(struct supervised){command->name, services});
+    for (guint i = 0; i < services->len; i++)
+        service_remove(state, services->pdata[i]);
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
     if (name_set_count(slot->children) == 0) {
         state_remove_supervisor(state, command->name);

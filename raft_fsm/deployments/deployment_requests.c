@@ -1,151 +1,135 @@
-/* deployment_requests.c — an operator's requests for a deployment: pause, resume, abort, rollback.
- */
+/* deployment_requests.c — an operator's requests for a deployment: pause, resume, promote, abort,
+ * roll back, restore. */
 #include "base/message.h"
 #include "model/json/json.h"
 #include "model/limits.h"
+#include "model/manifest/manifest.h"
 #include "raft_fsm/deployments/rollout.h"
 
 #define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
 
-static bool has_spec(const struct child_record *child, const struct spec *spec)
+bool check_pace(const Brood__Pace *pace, struct fault *fault)
 {
-    if (child == NULL || child->removing) return spec == NULL;
-    return spec != NULL && spec_equal(child->spec, spec);
+    if (pace != NULL && pace->max_parallel > LIMIT_MANIFEST_CHILDREN)
+        return fault_set(fault, FAULT_INVALID, "/pace/max_parallel",
+                         "a number between 0 and %d is expected here", LIMIT_MANIFEST_CHILDREN);
+    if (pace != NULL && (pace->stable_ms < 0 || pace->stable_ms > LIMIT_DEADLINE_MS))
+        return fault_set(fault, FAULT_INVALID, "/pace/stable_ms",
+                         "a number between 0 and %d is expected here", LIMIT_DEADLINE_MS);
+    return true;
 }
 
 /* The active deployment that is taking this ended one back, or NULL. */
 static const struct deployment *rollback_under_way(const struct state *state,
                                                    const struct deployment *ended)
 {
-    const struct step *step =
-        ended->step_count > 0 ? state_step(state, ended->steps[0].name) : NULL;
-    bool matches =
-        step != NULL && g_strcmp0(step->deployment->head->rollback_of, ended->head->id) == 0;
-    return matches ? step->deployment : NULL;
-}
-
-/* An ended deployment keeps no blob. Better to refuse than to take back only a part of it. */
-static bool check_files(const struct state *state, const struct step *step, struct fault *fault)
-{
-    if (step->before == NULL || step->before->blobs == NULL || step_is_job(step)) return true;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(step->before);
-    return check_blobs_exist(state, spec, "", fault);
-}
-
-/* A late rollback must not undo somebody else's release. */
-static bool check_undo(const struct state *state, const struct deployment *ended,
-                       struct fault *fault)
-{
-    if (ended->step_count == 0 && ended->supervisor_before == NULL)
-        return fault_set(fault, FAULT_CONFLICT, "", "%s has changed nothing", ended->head->id);
-    if (state->deployments->gradual >= LIMIT_ROLLOUTS)
-        return fault_set(fault, FAULT_LIMIT, "", "%d rollouts are running or paused",
-                         LIMIT_ROLLOUTS);
-    for (size_t i = 0; i < ended->step_count; i++) {
-        const struct step *step = &ended->steps[i], *later = state_step(state, step->name);
-        const struct child_record *child = state_child(state, step->name);
-        bool is_older = child != NULL && child->lineage.deployment != 0 &&
-                        child->lineage.deployment <= ended->head->create_index;
-        if (later != NULL) {
-            return fault_set(fault, FAULT_CONFLICT, "",
-                             "'%s' is being deployed by %s: roll that back, or abort it",
-                             step->name, later->deployment->head->id);
-        }
-        if (!check_files(state, step, fault)) return false;
-        if (step_is_job(step) || is_older || has_spec(child, step->target) ||
-            has_spec(child, step->before))
-            continue;
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has been changed since %s: roll the later change back first",
-                         step->name, ended->head->id);
+    for (size_t i = 0; i < ended->change_count; i++) {
+        const struct change *change = state_change(state, ended->changes[i].name);
+        if (change != NULL &&
+            g_strcmp0(change->deployment->head->rollback_of, ended->head->id) == 0)
+            return change->deployment;
     }
-    return true;
+    return NULL;
 }
 
 /* "It is rolled back" is not true while its specs run again. */
 static bool check_still_undone(const struct state *state, const struct deployment *undone,
                                struct fault *fault)
 {
-    for (size_t i = 0; i < undone->step_count; i++) {
-        const struct step *step = &undone->steps[i];
-        const struct child_record *child = state_child(state, step->name);
-        if (child == NULL || child->lineage.deployment == undone->head->create_index ||
-            step_is_job(step) || !has_spec(child, step->target) || has_spec(child, step->before))
+    for (size_t i = 0; i < undone->change_count; i++) {
+        const struct change *change = &undone->changes[i];
+        struct workload now;
+        if (change_is_job(change) || !state_workload(state, change->name, &now) ||
+            now.newest.lineage.deployment == undone->head->create_index ||
+            !spec_is_same_release(now.newest.spec, change->target) ||
+            spec_is_same_release(now.newest.spec, change->before))
             continue;
         return fault_set(
             fault, FAULT_CONFLICT, "",
             "%s was rolled back, but '%s' has its spec again: roll the later change back",
-            undone->head->id, step->name);
+            undone->head->id, change->name);
     }
     return true;
 }
 
 /* Requesting the current state changes nothing, and is no error. */
-static bool has_no_effect(const Brood__Deployment *head, Brood__DeploymentRequest__Kind kind)
+static bool has_no_effect(const Brood__Deployment *head, const Brood__DeploymentRequest *command)
 {
-    switch (kind) {
+    switch (command->kind) {
     case REQUEST(PAUSE): return head->state == DEPLOYMENT(PAUSED);
     case REQUEST(RESUME): return head->state == DEPLOYMENT(RUNNING);
+    case REQUEST(PROMOTE): return head->promoted;
     case REQUEST(ABORT): return head->state == DEPLOYMENT(ABORTED);
-    default:
-        return head->state == (head->rolling_back ? DEPLOYMENT(RUNNING) : DEPLOYMENT(ROLLED_BACK));
+    case REQUEST(ROLLBACK):
+        return head->rolling_back ? head->state == DEPLOYMENT(RUNNING) && command->pace == NULL
+                                  : head->state == DEPLOYMENT(ROLLED_BACK);
+    default: return false;
     }
+}
+
+static bool check_active(const Brood__Deployment *head, Brood__DeploymentRequest__Kind kind,
+                         struct fault *fault)
+{
+    if (kind == REQUEST(RESTORE))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "%s has not ended, so there is no release of it to return to", head->id);
+    if (kind == REQUEST(RESUME) && head->awaits_promotion)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "the canaries of %s have passed: promote it, or roll it back", head->id);
+    if (kind == REQUEST(PROMOTE) && !head->awaits_promotion)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "%s cannot be promoted, because it is not paused for canaries that have "
+                         "passed",
+                         head->id);
+    if (kind == REQUEST(ROLLBACK) && head->kind == DEPLOYMENT_KIND(RESTART))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "%s is a restart, which cannot be rolled back; it can be aborted",
+                         head->id);
+    return true;
+}
+
+/* Sets `*draft` if the request makes a new deployment. */
+static bool check(const struct state *state, const Brood__DeploymentRequest *command,
+                  struct apply_result *result, struct deployment **draft)
+{
+    struct fault *fault = &result->fault;
+    const struct deployment *deployment = state_deployment(state, command->deployment);
+    if (deployment == NULL) {
+        return fault_set(fault, FAULT_NOT_FOUND, "",
+                         "there is no deployment 'd-%" G_GUINT64_FORMAT "'", command->deployment);
+    }
+    const Brood__Deployment *head = deployment->head;
+    result->deployment = command->deployment;
+    if (!check_pace(command->pace, fault) || !author_check(command->by, fault)) return false;
+    if (has_no_effect(head, command))
+        return command->kind != REQUEST(ROLLBACK) || head->rolling_back ||
+               check_still_undone(state, deployment, fault);
+    if (deployment_is_active(deployment))
+        return result->changed = check_active(head, command->kind, fault);
+    if (command->kind != REQUEST(ROLLBACK) && command->kind != REQUEST(RESTORE)) {
+        return fault_set(fault, FAULT_CONFLICT, "", "%s has ended: its state is %s", head->id,
+                         json_enum_name(&brood__deployment__state__descriptor, (int)head->state));
+    }
+    const struct deployment *under_way =
+        command->kind == REQUEST(ROLLBACK) ? rollback_under_way(state, deployment) : NULL;
+    if (under_way != NULL) {
+        result->deployment = under_way->head->create_index;
+        result->changed = command->pace != NULL;
+        return true;
+    }
+    *draft = command->kind == REQUEST(RESTORE)
+                 ? rollback_to_deployment(state, deployment, command->pace, fault)
+                 : rollback_of_deployment(state, deployment, command->pace, fault);
+    return result->changed = *draft != NULL;
 }
 
 bool check_deployment_request(const struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result)
 {
-    const struct deployment *deployment = state_deployment(state, command->deployment);
-    if (deployment == NULL) {
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "",
-                         "there is no deployment 'd-%" G_GUINT64_FORMAT "'", command->deployment);
-    }
-    const Brood__Deployment *head = deployment->head;
-    result->deployment = command->deployment;
-    if (has_no_effect(head, command->kind))
-        return head->state != DEPLOYMENT(ROLLED_BACK) ||
-               check_still_undone(state, deployment, &result->fault);
-    if (!deployment_is_active(deployment)) {
-        if (command->kind != REQUEST(ROLLBACK)) {
-            return fault_set(
-                &result->fault, FAULT_CONFLICT, "", "%s has ended: its state is %s", head->id,
-                json_enum_name(&brood__deployment__state__descriptor, (int)head->state));
-        }
-        const struct deployment *under_way = rollback_under_way(state, deployment);
-        if (under_way != NULL) {
-            result->deployment = under_way->head->create_index;
-            return true;
-        }
-        if (!check_undo(state, deployment, &result->fault)) return false;
-    }
-    result->changed = true;
-    return true;
-}
-
-/* An ended deployment is taken back by a new one, which can be taken back in turn. */
-static void undo(struct state *state, const struct deployment *ended)
-{
-    Brood__Deployment *head = deployment_head_new(state, ended->head->update);
-    head->supervisor = g_strdup(ended->head->supervisor);
-    head->owner = g_strdup(ended->head->owner);
-    head->rollback_of = g_strdup(ended->head->id);
-    head->message = g_strdup_printf("rollback of %s", ended->head->id);
-    struct deployment *deployment =
-        deployment_new(head, ended->rules, ended->rule_count, ended->step_count);
-    deployment->gradual = ended->gradual;
-    for (size_t i = 0; i < ended->step_count; i++)
-        deployment_add_step(deployment, &ended->steps[i]);
-    const Brood__SupervisorSpec *settings = ended->supervisor_before;
-    const struct supervisor_record *supervisor =
-        settings != NULL ? state_supervisor(state, settings->name) : NULL;
-    if (supervisor != NULL) deployment->supervisor_before = message_copy(&supervisor->spec->base);
-    deployment_begin(state, deployment);
-    rollout_reverse(state, deployment, ended->supervisor_before);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
-        const struct child_record *child = state_child(state, step->name);
-        step_set_spec(state, &step->before, child != NULL && !child->removing ? child->spec : NULL);
-    }
+    struct deployment *draft = NULL;
+    bool is_valid = check(state, command, result, &draft);
+    deployment_unref(draft);
+    return is_valid;
 }
 
 /* What has failed is tried again, and what was skipped because of that. */
@@ -164,24 +148,45 @@ static void resume(struct state *state, struct deployment *deployment)
     deployment_enter(state, deployment, DEPLOYMENT(RUNNING), "");
 }
 
+void deployment_roll_back(struct state *state, struct deployment *deployment,
+                          const Brood__Pace *pace, bool returns_already)
+{
+    deployment_set_pace(deployment, pace);
+    deployment->changed = true;
+    if (!returns_already) rollout_roll_back(state, deployment, REASON_ROLLBACK);
+    else if (deployment->head->state == DEPLOYMENT(PAUSED)) resume(state, deployment);
+}
+
 void apply_deployment_request(struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result)
 {
-    if (!check_deployment_request(state, command, result) || !result->changed) return;
-    const struct deployment *found = state_deployment(state, command->deployment);
-    if (!deployment_is_active(found)) {
-        undo(state, found);
-        result->deployment = state->revision;
+    struct deployment *draft = NULL;
+    if (!check(state, command, result, &draft) || !result->changed) return;
+    if (draft != NULL) {
+        draft->head->by = g_strdup(command->by);
+        result->deployment = rollback_begin(state, draft);
         return;
     }
-    struct deployment *deployment = deployment_edit(state, found);
-    if (command->kind == REQUEST(PAUSE))
+    struct deployment *deployment =
+        deployment_edit(state, state_deployment(state, result->deployment));
+    switch (command->kind) {
+    case REQUEST(PAUSE):
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), "it was paused on request");
-    else if (command->kind == REQUEST(ABORT))
+        break;
+    case REQUEST(ABORT):
         rollout_end(state, deployment, DEPLOYMENT(ABORTED), "it was aborted on request");
-    else if (command->kind == REQUEST(RESUME) || deployment->head->rolling_back)
+        break;
+    case REQUEST(PROMOTE):
+        MESSAGE_SET(deployment->head, promoted, true);
         resume(state, deployment);
-    else rollout_roll_back(state, deployment, REASON_ROLLBACK);
+        break;
+    case REQUEST(RESUME): resume(state, deployment); break;
+    default:
+        deployment_roll_back(state, deployment, command->pace,
+                             deployment->head->rolling_back ||
+                                 result->deployment != command->deployment);
+        break;
+    }
 }
 
 void deployments_pause_all(struct state *state)

@@ -1,51 +1,88 @@
 #include "base/message.h"
 #include "model/json/json.h"
 #include "model/limits.h"
-#include "model/manifest/manifest.h"
 #include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/workload.h"
 #include <string.h>
 
-/* What a step or a spec costs beside its bytes. No sizeof: all servers must count alike. */
+/* What a change, a step or a spec costs beside its bytes. No sizeof: all servers must count
+ * alike. */
 #define OVERHEAD_BYTES 192
-
-G_STATIC_ASSERT(LIMIT_MANIFEST_CHILDREN <= UINT16_MAX); /* step->rule */
 
 /* ------------------------------------------------------------------ records */
 
-struct deployment *deployment_new(Brood__Deployment *head, Brood__RolloutRule *const *rules,
-                                  size_t rule_count, size_t step_max)
+struct deployment *deployment_new(Brood__Deployment *head)
 {
     struct deployment *deployment = g_new0(struct deployment, 1);
     g_atomic_ref_count_init(&deployment->references);
     deployment->head = head;
-    deployment->steps = g_new(struct step, step_max);
     deployment->names = g_string_chunk_new(256);
-    deployment->rule_count = rule_count;
-    deployment->rules = g_new(Brood__RolloutRule *, rule_count);
-    for (size_t i = 0; i < rule_count; i++)
-        deployment->rules[i] = message_copy(&rules[i]->base);
     return deployment;
 }
 
-struct step *deployment_add_step(struct deployment *deployment, const struct step *step)
+/* An array that grows from empty has room up to the next power of two. */
+static void *make_room(void *array, size_t count, size_t size)
 {
+    bool is_full = (count & (count - 1)) == 0;
+    return is_full ? g_realloc_n(array, MAX(1, 2 * count), size) : array;
+}
+
+struct change *deployment_add_change(struct deployment *deployment, const struct change *change)
+{
+    deployment->changes = make_room(deployment->changes, deployment->change_count, sizeof *change);
+    struct change *copy = &deployment->changes[deployment->change_count++];
+    *copy = *change;
+    copy->deployment = deployment;
+    copy->name = g_string_chunk_insert(deployment->names, change->name);
+    copy->step_count = 0;
+    if (change->target != NULL) spec_ref(change->target);
+    if (change->before != NULL) spec_ref(change->before);
+    if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
+    if (change->update_before != NULL)
+        copy->update_before = message_copy(&change->update_before->base);
+    return copy;
+}
+
+void deployment_drop_change(struct deployment *deployment)
+{
+    struct change *change = &deployment->changes[--deployment->change_count];
+    spec_unref(change->target);
+    spec_unref(change->before);
+    message_free(change->rule);
+    message_free(change->update_before);
+}
+
+struct step *change_add_step(struct change *change, const struct step *step)
+{
+    struct deployment *deployment = change->deployment;
+    deployment->steps = make_room(deployment->steps, deployment->step_count, sizeof *step);
+    if (change->step_count++ == 0) change->first_step = deployment->step_count;
     struct step *copy = &deployment->steps[deployment->step_count++];
     *copy = *step;
-    copy->deployment = deployment;
-    copy->name = g_string_chunk_insert(deployment->names, step->name);
-    if (step->target != NULL) spec_ref(step->target);
-    if (step->before != NULL) spec_ref(step->before);
+    /* A step that is derived again keeps its name, or the chunk would grow each time. */
+    if (strcmp(step->name, change->name) == 0) copy->name = change->name;
+    else if (step->change != change)
+        copy->name = g_string_chunk_insert(deployment->names, step->name);
+    copy->change = change;
     return copy;
+}
+
+struct step *change_step(const struct change *change, size_t position)
+{
+    return &change->deployment->steps[change->first_step + position];
 }
 
 static struct deployment *deployment_copy(const struct deployment *old)
 {
-    struct deployment *copy = deployment_new(message_copy(&old->head->base), old->rules,
-                                             old->rule_count, old->step_count);
-    for (size_t i = 0; i < old->step_count; i++)
-        deployment_add_step(copy, &old->steps[i]);
+    struct deployment *copy = deployment_new(message_copy(&old->head->base));
+    for (size_t i = 0; i < old->change_count; i++) {
+        struct change *change = deployment_add_change(copy, &old->changes[i]);
+        for (size_t j = 0; j < old->changes[i].step_count; j++)
+            change_add_step(change, change_step(&old->changes[i], j));
+    }
     if (old->supervisor_before != NULL)
         copy->supervisor_before = message_copy(&old->supervisor_before->base);
+    copy->order = g_strdupv(old->order);
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
     copy->gradual = old->gradual;
@@ -62,19 +99,33 @@ struct deployment *deployment_ref(const struct deployment *deployment)
 
 void deployment_unref(struct deployment *deployment)
 {
-    if (!g_atomic_int_dec_and_test(&deployment->references)) return;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        spec_unref(deployment->steps[i].target);
-        spec_unref(deployment->steps[i].before);
-    }
-    for (size_t i = 0; i < deployment->rule_count; i++)
-        message_free(deployment->rules[i]);
+    if (deployment == NULL || !g_atomic_int_dec_and_test(&deployment->references)) return;
+    while (deployment->change_count > 0)
+        deployment_drop_change(deployment);
+    g_free(deployment->changes);
     g_free(deployment->steps);
     g_string_chunk_free(deployment->names);
-    g_free(deployment->rules);
+    g_strfreev(deployment->order);
     message_free(deployment->supervisor_before);
     message_free(deployment->head);
     g_free(deployment);
+}
+
+bool change_is_job(const struct change *change)
+{
+    return (change->target != NULL &&
+            change->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
+           (change->rule != NULL && change->rule->job);
+}
+
+struct spec *step_target(const struct step *step)
+{
+    return step->action != STEP_ACTION(DELETE) ? step->change->target : NULL;
+}
+
+const char *step_service(const struct step *step)
+{
+    return strcmp(step->name, step->change->name) != 0 ? step->change->name : NULL;
 }
 
 bool deployment_is_active(const struct deployment *deployment)
@@ -85,7 +136,7 @@ bool deployment_is_active(const struct deployment *deployment)
 
 bool deployment_is_rollback(const struct deployment *deployment)
 {
-    return deployment->head->rolling_back || deployment->head->rollback_of != NULL;
+    return deployment->head->rolling_back || deployment->head->kind == DEPLOYMENT_KIND(ROLLBACK);
 }
 
 char *deployment_id(uint64_t number)
@@ -113,7 +164,7 @@ char *step_subject(const struct step *step)
 
 const Brood__FailingChild *step_failure(const struct step *step)
 {
-    const Brood__Deployment *head = step->deployment->head;
+    const Brood__Deployment *head = step->change->deployment->head;
     g_autofree char *surge = step_surge_name(step);
     for (size_t i = head->n_failing; i > 0; i--) {
         const Brood__FailingChild *failing = head->failing[i - 1];
@@ -130,6 +181,22 @@ char *child_condition(const struct child_record *child)
         return g_strdup("running: a temporary child is a job, and passes only by completing");
     return g_strconcat(json_enum_name(&brood__child_state__descriptor, (int)child->state),
                        child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
+}
+
+uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment)
+{
+    int64_t grace_ms = 0;
+    const struct spec *seen = NULL;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        const struct child_record *child =
+            step->state == STEP(STARTING) ? state_child(state, step->name) : NULL;
+        if (child == NULL || !child->want_down || child->spec == seen) continue;
+        seen = child->spec;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(seen);
+        grace_ms = MAX(grace_ms, spec->stop_delay_ms + MAX(spec->shutdown_ms, 0));
+    }
+    return (uint64_t)grace_ms;
 }
 
 /* ---------------------------------------------------------------- the store */
@@ -149,14 +216,25 @@ static int compare_ends(const void *a, const void *b, void *data)
     return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
 }
 
-static guint hash_name(const void *step)
+static guint hash_step(const void *step)
 {
     return g_str_hash(((const struct step *)step)->name);
 }
 
-static gboolean has_same_name(const void *a, const void *b)
+static gboolean is_same_step(const void *a, const void *b)
 {
     const struct step *left = a, *right = b;
+    return strcmp(left->name, right->name) == 0;
+}
+
+static guint hash_change(const void *change)
+{
+    return g_str_hash(((const struct change *)change)->name);
+}
+
+static gboolean is_same_change(const void *a, const void *b)
+{
+    const struct change *left = a, *right = b;
     return strcmp(left->name, right->name) == 0;
 }
 
@@ -168,12 +246,14 @@ struct deployments *deployments_new(void)
     store->blocked = g_tree_new_with_data(compare_numbers, NULL);
     store->touched = g_tree_new_with_data(compare_numbers, NULL);
     store->ended = g_tree_new_with_data(compare_ends, NULL);
-    store->steps = g_hash_table_new(hash_name, has_same_name);
+    store->changes = g_hash_table_new(hash_change, is_same_change);
+    store->steps = g_hash_table_new(hash_step, is_same_step);
     return store;
 }
 
 void deployments_free(struct deployments *deployments)
 {
+    g_hash_table_unref(deployments->changes);
     g_hash_table_unref(deployments->steps);
     g_tree_unref(deployments->ended);
     g_tree_unref(deployments->touched);
@@ -187,15 +267,13 @@ void deployments_free(struct deployments *deployments)
 static size_t ended_bytes(const struct deployment *deployment)
 {
     size_t bytes = (1 + deployment->head->n_failing) * LIMIT_TEXT_BYTES;
-    for (size_t i = 0; i < deployment->rule_count; i++)
-        bytes += (1 + deployment->rules[i]->n_after) * OVERHEAD_BYTES;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
-        bytes += OVERHEAD_BYTES;
-        if (step->target != NULL) bytes += OVERHEAD_BYTES + step->target->size;
-        if (step->before != NULL) bytes += OVERHEAD_BYTES + step->before->size;
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (change->rule != NULL) bytes += (1 + change->rule->n_after) * OVERHEAD_BYTES;
+        if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
+        if (change->before != NULL) bytes += OVERHEAD_BYTES + change->before->size;
     }
-    return bytes;
+    return bytes + deployment->step_count * OVERHEAD_BYTES;
 }
 
 static void add_to_indexes(struct state *state, struct deployment *deployment)
@@ -210,6 +288,8 @@ static void add_to_indexes(struct state *state, struct deployment *deployment)
     if (deployment->blocked_by != 0) g_tree_insert(store->blocked, deployment, deployment);
     store->gradual += deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, 1);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        g_hash_table_add(store->changes, &deployment->changes[i]);
     for (size_t i = 0; i < deployment->step_count; i++)
         g_hash_table_add(store->steps, &deployment->steps[i]);
 }
@@ -227,18 +307,38 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
     g_tree_remove(store->touched, deployment);
     store->gradual -= deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, -1);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        g_hash_table_remove(store->changes, &deployment->changes[i]);
     for (size_t i = 0; i < deployment->step_count; i++)
         g_hash_table_remove(store->steps, &deployment->steps[i]);
 }
 
-void state_load_deployment(struct state *state, struct deployment *deployment)
+void deployment_detach(struct state *state, struct deployment *deployment)
+{
+    remove_from_indexes(state, deployment);
+}
+
+void deployment_attach(struct state *state, struct deployment *deployment)
 {
     deployment->steps = g_renew(struct step, deployment->steps, deployment->step_count);
-    for (size_t i = 0; i < deployment->step_count; i++)
-        deployment->by_state[deployment->steps[i].state] += 1;
+    memset(deployment->by_state, 0, sizeof deployment->by_state);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        for (size_t j = 0; j < deployment->changes[i].step_count; j++) {
+            struct step *step = change_step(&deployment->changes[i], j);
+            step->change = &deployment->changes[i];
+            deployment->by_state[step->state] += 1;
+        }
+    }
+    deployment->touched_first = 0;
     deployment->touched_end = deployment->step_count;
-    g_tree_replace(state->deployments->all, deployment, deployment);
     add_to_indexes(state, deployment);
+}
+
+void state_load_deployment(struct state *state, struct deployment *deployment)
+{
+    deployment->changes = g_renew(struct change, deployment->changes, deployment->change_count);
+    g_tree_replace(state->deployments->all, deployment, deployment);
+    deployment_attach(state, deployment);
 }
 
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment)
@@ -255,20 +355,26 @@ struct deployment *deployment_edit(struct state *state, const struct deployment 
 
 struct step *step_edit(struct state *state, const struct step *step)
 {
-    ptrdiff_t position = step - step->deployment->steps;
-    return &deployment_edit(state, step->deployment)->steps[position];
+    ptrdiff_t position = step - step->change->deployment->steps;
+    return &deployment_edit(state, step->change->deployment)->steps[position];
+}
+
+struct change *change_edit(struct state *state, const struct change *change)
+{
+    ptrdiff_t position = change - change->deployment->changes;
+    return &deployment_edit(state, change->deployment)->changes[position];
 }
 
 void step_set_state(struct step *step, Brood__DeploymentStep__State next)
 {
-    step->deployment->by_state[step->state] -= 1;
-    step->deployment->by_state[next] += 1;
-    step->state = next;
+    step->change->deployment->by_state[step->state] -= 1;
+    step->change->deployment->by_state[next] += 1;
+    step->state = (uint8_t)next;
 }
 
 void step_touch(struct step *step)
 {
-    struct deployment *deployment = step->deployment;
+    struct deployment *deployment = step->change->deployment;
     size_t position = (size_t)(step - deployment->steps);
     deployment->touched_first = MIN(deployment->touched_first, position);
     deployment->touched_end = MAX(deployment->touched_end, position + 1);
@@ -299,7 +405,9 @@ void deployment_enter(struct state *state, struct deployment *deployment,
     string_set(&head->reason, reason);
     deployment->blocked_by = 0;
     deployment->progress_index = state->revision;
+    head->has_awaits_promotion = head->awaits_promotion = false;
     if (!deployment_is_active(deployment)) {
+        g_clear_pointer(&deployment->order, g_strfreev);
         MESSAGE_SET(head, ended_at, state->at_ms);
         head->rolling_back = false;
     }
@@ -355,6 +463,11 @@ void state_each_active_deployment(const struct state *state, deployment_visitor 
         at = g_tree_node_next(at);
 }
 
+const struct change *state_change(const struct state *state, const char *name)
+{
+    return g_hash_table_lookup(state->deployments->changes, &(struct change){.name = (char *)name});
+}
+
 const struct step *state_step(const struct state *state, const char *name)
 {
     const struct step *step =
@@ -367,27 +480,9 @@ const struct step *state_step(const struct state *state, const char *name)
 
 /* ---------------------------------------------------- when a child changes */
 
-bool child_serves(const struct child_record *child)
+bool child_has_quit(const struct state *state, const struct child_record *child)
 {
-    return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
-           child->rare->handoff_index == 0 && child->rare->turn != TURN(WAITS);
-}
-
-bool child_is_up(const struct child_record *child)
-{
-    return child_serves(child) && child->assigned_generation == child->generation;
-}
-
-bool child_is_missed(const struct child_record *child)
-{
-    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_serves(child) &&
-           child->state != BROOD__CHILD_STATE__COMPLETED &&
-           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
-}
-
-bool child_has_quit(const struct child_record *child)
-{
-    if (child->state != BROOD__CHILD_STATE__COMPLETED || child->lineage.unproven == 0 ||
+    if (child->state != BROOD__CHILD_STATE__COMPLETED || child_ran_well(state, child) ||
         child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
         child->rare->ended_at_ms < child->lineage.at_ms)
         return false;
@@ -402,7 +497,8 @@ static bool may_unblock(const struct child_record *old, const struct child_recor
     if (old == NULL) return false;
     if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
     bool may_leave_group = old->spec != next->spec || old->rare->n_joined > 0;
-    return !child_is_up(old) && (!child_is_missed(next) || may_leave_group);
+    bool may_be_stranded = old->no_node_fits != next->no_node_fits || next->held;
+    return !child_is_up(old) && (!child_is_missed(next) || may_leave_group || may_be_stranded);
 }
 
 static void touch_blocked(struct state *state)
@@ -437,7 +533,22 @@ static bool cuts_trial_short(const struct step *step, const struct child_record 
 {
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            next->desired == BROOD__DESIRED__DESIRED_STOPPED && step->state != STEP(DONE) &&
-           !deployment_is_rollback(step->deployment);
+           !deployment_is_rollback(step->change->deployment);
+}
+
+static void note_foreign_write(const struct state *state, struct deployment *deployment,
+                               const char *name)
+{
+    if (state->deployments->acting == deployment->head->create_index) return;
+    g_free(deployment->head->reason);
+    deployment->head->reason = g_strdup_printf("'%s' was changed by another request", name);
+    string_set(&deployment->head->superseded_by, "request");
+}
+
+void deployments_note_removal(struct state *state, const char *service)
+{
+    const struct change *change = state_change(state, service);
+    if (change != NULL) note_foreign_write(state, change_edit(state, change)->deployment, service);
 }
 
 void deployments_note_child(struct state *state, const struct child_record *old,
@@ -449,16 +560,15 @@ void deployments_note_child(struct state *state, const struct child_record *old,
     const struct step *found = state_step(state, name);
     if (found == NULL) return;
     struct step *step = step_edit(state, found);
-    struct deployment *deployment = step->deployment;
+    struct deployment *deployment = step->change->deployment;
     step_touch(step);
     deployment->changed = true;
-    if (state->deployments->acting != deployment->head->create_index && is_write(old, next)) {
-        g_free(deployment->head->reason);
-        deployment->head->reason = g_strdup_printf("'%s' was changed by another request", name);
-        string_set(&deployment->head->superseded_by, "request");
-    }
+    if (is_write(old, next)) note_foreign_write(state, deployment, name);
     bool is_subject = (strcmp(name, step->name) != 0) == (step->surge == SURGE_STARTING);
     if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
+    /* The new process gets the whole deadline, however long the old one took to stop. */
+    if (old->want_down && next->node == NULL && old->epoch < step->since_index)
+        deployment->progress_index = state->revision;
     step->failures += new_failures(old, next);
     if (cuts_trial_short(step, old, next)) step->failures = deployment->head->update->max_failures;
     if (step->state == STEP(WATCHING) &&

@@ -9,30 +9,44 @@
 struct deployments {
     GTree *all; /* owns them */
     GTree *active, *blocked;
-    GTree *ended;      /* this one by the time of their end */
-    GTree *touched;    /* those that the command under way may have allowed to advance */
-    GHashTable *steps; /* of active ones, hashed by name; the iteration order is never used */
-    size_t gradual;    /* active ones */
+    GTree *ended;   /* this one by the time of their end */
+    GTree *touched; /* those that the command under way may have allowed to advance */
+    /* Of active ones, hashed by name; the iteration order is never used. */
+    GHashTable *changes, *steps;
+    size_t gradual; /* active ones */
     size_t ended_bytes;
     uint64_t acting; /* the one that is changing children just now; 0: none */
 };
 struct deployments *deployments_new(void);
 void deployments_free(struct deployments *deployments);
 
-/* Takes ownership of `head`, copies the rules, and has room for `step_max` steps. */
-struct deployment *deployment_new(Brood__Deployment *head, Brood__RolloutRule *const *rules,
-                                  size_t rule_count, size_t step_max);
-/* Appends a copy of `step`, with a name and references of its own. */
-struct step *deployment_add_step(struct deployment *deployment, const struct step *step);
+/* A deployment that is not stored yet is a *draft*. This one takes ownership of `head`. */
+struct deployment *deployment_new(Brood__Deployment *head);
+/* Appends a copy of `change` to a draft, with its own name, messages and references. Pointers to
+ * its other changes are void. */
+struct change *deployment_add_change(struct deployment *deployment, const struct change *change);
+/* Undoes the last call of deployment_add_change, for a change without steps. */
+void deployment_drop_change(struct deployment *deployment);
+/* Appends a copy of `step` to the steps of a change, which must be the last ones. Pointers to other
+ * steps are void. */
+struct step *change_add_step(struct change *change, const struct step *step);
+struct step *change_step(const struct change *change, size_t position);
 struct deployment *deployment_ref(const struct deployment *deployment);
+/* Accepts NULL. */
 void deployment_unref(struct deployment *deployment);
 
-/* Takes ownership. If it is active, none of its names may have a step yet. */
+/* Takes ownership of a draft; pointers to its changes and steps are void. If it is active, none of
+ * its names may have a change or a step yet. */
 void state_load_deployment(struct state *state, struct deployment *deployment);
-/* Returns the stored deployment for changing; pointers to it and its steps from before are void. An
- * active one is advanced after the command. */
+/* Between these two calls a stored deployment is like a draft: its changes' specs and its steps may
+ * be replaced, and state_change and state_step do not find them. */
+void deployment_detach(struct state *state, struct deployment *deployment);
+void deployment_attach(struct state *state, struct deployment *deployment);
+/* Returns the stored deployment for changing; pointers to it, its changes and its steps from before
+ * are void. An active one is advanced after the command. */
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
-/* The same for one of its steps. */
+/* The same for one of its changes or steps. */
+struct change *change_edit(struct state *state, const struct change *change);
 struct step *step_edit(struct state *state, const struct step *step);
 /* For a step of a stored deployment: they keep its counts and its range of touched steps. */
 void step_set_state(struct step *step, Brood__DeploymentStep__State next);
@@ -47,18 +61,16 @@ void deployment_set_blocked(struct state *state, struct deployment *deployment,
 /* Forgets the ended ones that exceed the limits. */
 void deployments_trim(struct state *state);
 
-/* Is it ready, and not about to be stopped? Accepts NULL. */
-bool child_serves(const struct child_record *child);
-/* The same, and with its newest spec. */
-bool child_is_up(const struct child_record *child);
-/* Is it a service that should serve, and does not? */
-bool child_is_missed(const struct child_record *child);
-/* Is it a service that has exited with success before its spec was proven? A port or a readiness
- * check tells a transient service from a job. */
-bool child_has_quit(const struct child_record *child);
+/* A job is there to complete. It is never rolled back, which would run the former one again. */
+bool change_is_job(const struct change *change);
+/* Is it a server that has exited with success before its spec had run well? A port or a readiness
+ * check tells a transient server from a job. */
+bool child_has_quit(const struct state *state, const struct child_record *child);
 /* Before a child's record is replaced; one of the two is NULL if it is created or removed. */
 void deployments_note_child(struct state *state, const struct child_record *old,
                             const struct child_record *next);
+/* Before a service's record is removed. */
+void deployments_note_removal(struct state *state, const char *service);
 
 /* deployment_snapshot.c. `children` are those of the same snapshot, and are restored first. The
  * other two return what is wrong, or NULL. */

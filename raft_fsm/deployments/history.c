@@ -3,8 +3,11 @@
 #include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"
+#include "raft_fsm/deployments/workload.h"
 #include "raft_fsm/records.h"
 #include <string.h>
+
+#define ITEM_TAG 0x0a /* field 1, length-delimited */
 
 /* A damaged history counts as empty. */
 static Brood__History unpack(const struct history *history, struct arena *arena)
@@ -20,7 +23,7 @@ static bool has_plain_secrets(const struct history *history)
     struct arena arena;
     arena_begin(&arena);
     Brood__History message = unpack(history, &arena);
-    bool found = false;
+    bool found = message.last_good != NULL && message.last_good->has_plain_secrets;
     for (size_t i = 0; i < message.n_items; i++)
         found = found || message.items[i]->has_plain_secrets;
     arena_end(&arena);
@@ -75,25 +78,35 @@ static void note_spec(struct history *history, uint64_t generation, const struct
         note_blob(history, generation, *sum);
 }
 
-/* `history` has the child's newest `count` generations. */
-static void inherit_blobs(struct history *history, const struct child_record *child, size_t count)
+/* `history` has `count` generations, from `newest` back. */
+static void inherit_blobs(struct history *history, const struct generation *newest, size_t count)
 {
-    const GArray *older = child->lineage.history != NULL ? child->lineage.history->blobs : NULL;
-    note_spec(history, child->generation, child->spec);
+    const GArray *older = newest->lineage.history != NULL ? newest->lineage.history->blobs : NULL;
+    if (count > 0) note_spec(history, newest->number, newest->spec);
     for (guint i = 0; older != NULL && i < older->len; i++) {
         const struct history_blob *blob = &g_array_index(older, struct history_blob, i);
-        if (child->generation - blob->generation < count)
+        if (newest->number - blob->generation < count)
             note_blob(history, blob->generation, blob->sum);
     }
 }
 
-void history_find_blobs(const struct child_record *child)
+void history_find_blobs(const struct generation *newest)
 {
-    g_autoptr(GArray) all = child_generations(child);
+    g_autoptr(GArray) all = history_list(newest);
     for (guint i = 1; i < all->len; i++) {
         const struct generation *generation = &g_array_index(all, struct generation, i);
-        note_spec(child->lineage.history, generation->number, generation->spec);
+        note_spec(newest->lineage.history, generation->number, generation->spec);
     }
+}
+
+struct generation child_generation(const struct child_record *child)
+{
+    return (struct generation){child->generation, child->spec, child->lineage};
+}
+
+struct generation service_generation(const struct service_record *service)
+{
+    return (struct generation){service->revision, service->spec, service->lineage};
 }
 
 /* Where the packed item that begins at `at` ends: it has a tag of one byte, its size as a varint,
@@ -101,6 +114,7 @@ void history_find_blobs(const struct child_record *child)
 static size_t item_end(const struct history *history, size_t at)
 {
     size_t size = 0;
+    if (at >= history->size || history->packed[at] != ITEM_TAG) return SIZE_MAX;
     for (unsigned shift = 0; shift < 28 && ++at < history->size; shift += 7) {
         size |= (size_t)(history->packed[at] & 0x7f) << shift;
         if (history->packed[at] < 0x80) return at + 1 + size;
@@ -108,36 +122,65 @@ static size_t item_end(const struct history *history, size_t at)
     return SIZE_MAX;
 }
 
-struct history *history_extend(const struct child_record *child, const struct spec *next)
+static Brood__History__Item item_of(const struct generation *generation, ProtobufCBinaryData delta)
 {
-    g_autoptr(GByteArray) delta =
-        delta_make(next->packed, next->size, child->spec->packed, child->spec->size);
-    Brood__History__Item newest = BROOD__HISTORY__ITEM__INIT;
-    newest.delta = (ProtobufCBinaryData){.len = delta->len, .data = delta->data};
-    MESSAGE_SET(&newest, at_ms, child->lineage.at_ms);
-    if (child->lineage.deployment != 0) MESSAGE_SET(&newest, deployment, child->lineage.deployment);
-    if (child->spec->has_plain_secrets) MESSAGE_SET(&newest, has_plain_secrets, true);
+    const struct lineage *lineage = &generation->lineage;
+    Brood__History__Item item = BROOD__HISTORY__ITEM__INIT;
+    item.delta = delta;
+    MESSAGE_SET(&item, at_ms, lineage->at_ms);
+    if (lineage->deployment != 0) MESSAGE_SET(&item, deployment, lineage->deployment);
+    if (lineage->ran_well) MESSAGE_SET(&item, ran_well, true);
+    if (lineage->returns_to != 0) MESSAGE_SET(&item, returns_to, lineage->returns_to);
+    if (generation->spec->has_plain_secrets) MESSAGE_SET(&item, has_plain_secrets, true);
+    return item;
+}
 
-    Brood__History head = BROOD__HISTORY__INIT;
-    head.items = (Brood__History__Item *[]){&newest};
-    head.n_items = 1;
-    size_t size = brood__history__get_packed_size(&head), kept = 0, count = 1;
-    if (size > LIMIT_HISTORY_BYTES) return NULL;
-
-    /* Packed messages can be concatenated, so the older items are copied as they are. */
-    const struct history *older = child->lineage.history;
-    for (; older != NULL && count < LIMIT_GENERATIONS; count++) {
+/* How many of the older history's bytes are kept after `size` new ones. Adds its items to
+ * `*count`. */
+static size_t bytes_kept(const struct history *older, size_t size, size_t *count)
+{
+    size_t kept = 0;
+    for (; older != NULL && *count < LIMIT_GENERATIONS; *count += 1) {
         size_t end = item_end(older, kept);
         if (end > MIN(older->size, LIMIT_HISTORY_BYTES - size)) break;
         kept = end;
     }
-    struct history *history = history_alloc(size + kept);
+    return kept;
+}
+
+/* Packed messages can be concatenated, so the older items are copied as they are. */
+struct history *history_extend(const struct generation *newest, const struct spec *next)
+{
+    const struct history *older = newest->lineage.history;
+    g_autoptr(GByteArray) delta =
+        delta_make(next->packed, next->size, newest->spec->packed, newest->spec->size);
+    Brood__History__Item first = item_of(newest, (ProtobufCBinaryData){delta->len, delta->data});
+    Brood__History head = BROOD__HISTORY__INIT, tail = BROOD__HISTORY__INIT;
+    head.items = (Brood__History__Item *[]){&first};
+    head.n_items = 1;
+    size_t size = brood__history__get_packed_size(&head), kept = 0, count = 1;
+    if (size <= LIMIT_HISTORY_BYTES) kept = bytes_kept(older, size, &count);
+    else size = count = head.n_items = 0;
+
+    g_autoptr(GArray) list = count > 0 && newest->lineage.ran_well ? NULL : history_list(newest);
+    const struct generation *good = list != NULL ? history_last_good(list, NULL) : NULL;
+    Brood__History__Item last;
+    if (good != NULL && newest->number - good->number >= count) {
+        last = item_of(good, (ProtobufCBinaryData){good->spec->size, good->spec->packed});
+        MESSAGE_SET(&last, number, good->number);
+        tail.last_good = &last;
+    }
+    if (count == 0 && tail.last_good == NULL) return NULL;
+
+    struct history *history = history_alloc(size + kept + brood__history__get_packed_size(&tail));
     brood__history__pack(&head, history->packed);
     if (kept > 0) memcpy(history->packed + size, older->packed, kept);
+    brood__history__pack(&tail, history->packed + size + kept);
     history->has_plain_secrets =
-        newest.has_plain_secrets ||
-        (kept > 0 && older->has_plain_secrets && has_plain_secrets(history));
-    inherit_blobs(history, child, count);
+        (first.has_plain_secrets || (older != NULL && older->has_plain_secrets)) &&
+        has_plain_secrets(history);
+    inherit_blobs(history, newest, count);
+    if (tail.last_good != NULL) note_spec(history, good->number, good->spec);
     return history;
 }
 
@@ -146,26 +189,58 @@ static void generation_clear(void *data)
     spec_unref(((struct generation *)data)->spec);
 }
 
-GArray *child_generations(const struct child_record *child)
+static void append_item(GArray *list, const Brood__History__Item *item, uint64_t number,
+                        struct spec *spec)
 {
-    GArray *all = g_array_new(FALSE, FALSE, sizeof(struct generation));
-    struct generation last = {child->generation, child->lineage.at_ms, child->lineage.deployment,
-                              spec_ref(child->spec)};
-    g_array_set_clear_func(all, generation_clear);
-    g_array_append_val(all, last);
+    struct generation generation = {number,
+                                    spec,
+                                    {.at_ms = item->at_ms,
+                                     .deployment = item->deployment,
+                                     .returns_to = (uint32_t)item->returns_to,
+                                     .ran_well = item->ran_well}};
+    if (spec != NULL) g_array_append_val(list, generation);
+}
+
+GArray *history_list(const struct generation *newest)
+{
+    GArray *list = g_array_new(FALSE, FALSE, sizeof(struct generation));
+    g_array_set_clear_func(list, generation_clear);
+    g_array_append_vals(list, newest, 1);
+    struct spec *last = spec_ref(newest->spec);
     struct arena arena;
     arena_begin(&arena);
-    Brood__History history = unpack(child->lineage.history, &arena);
-    for (size_t i = 0; i < MIN(history.n_items, LIMIT_GENERATIONS); i++) {
+    Brood__History history = unpack(newest->lineage.history, &arena);
+    for (size_t i = 0; last != NULL && i < MIN(history.n_items, LIMIT_GENERATIONS); i++) {
         const Brood__History__Item *item = history.items[i];
-        g_autoptr(GByteArray) packed =
-            delta_apply(last.spec->packed, last.spec->size, item->delta.data, item->delta.len,
-                        LIMIT_COMMAND_BYTES);
-        struct spec *spec = packed != NULL ? spec_from_packed(packed->data, packed->len) : NULL;
-        if (spec == NULL) break;
-        last = (struct generation){last.number - 1, item->at_ms, item->deployment, spec};
-        g_array_append_val(all, last);
+        g_autoptr(GByteArray) packed = delta_apply(last->packed, last->size, item->delta.data,
+                                                   item->delta.len, LIMIT_COMMAND_BYTES);
+        last = packed != NULL ? spec_from_packed(packed->data, packed->len) : NULL;
+        append_item(list, item, newest->number - 1 - i, last);
     }
+    const Brood__History__Item *good = history.last_good;
+    if (good != NULL)
+        append_item(list, good, good->number, spec_from_packed(good->delta.data, good->delta.len));
     arena_end(&arena);
-    return all;
+    return list;
+}
+
+const struct generation *history_find(const GArray *list, uint64_t number)
+{
+    for (guint i = 0; i < list->len; i++)
+        if (g_array_index(list, struct generation, i).number == number)
+            return &g_array_index(list, struct generation, i);
+    return NULL;
+}
+
+const struct generation *history_last_good(const GArray *list, const struct spec *unlike)
+{
+    uint64_t at_most = UINT64_MAX;
+    for (guint i = 0; i < list->len; i++) {
+        const struct generation *generation = &g_array_index(list, struct generation, i);
+        if (generation->number > at_most) continue;
+        if (generation->lineage.ran_well && !spec_is_same_release(generation->spec, unlike))
+            return generation;
+        if (generation->lineage.returns_to != 0) at_most = generation->lineage.returns_to;
+    }
+    return NULL;
 }

@@ -8,38 +8,23 @@
 #include "raft_fsm/deployments/rollout.h"
 #include "base/message.h"
 #include "model/limits.h"
-#include "model/spec/spec.h"
+#include "raft_fsm/services/services_internal.h"
 #include <string.h>
-
-#define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
 
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
 {
     step_set_state(step, next);
     step->since_index = state->revision;
     step_touch(step);
-    deployment_edit(state, step->deployment)->changed = true;
-}
-
-void step_set_spec(struct state *state, struct spec **place, const struct spec *spec)
-{
-    struct spec *old = *place;
-    *place = spec != NULL ? spec_ref(spec) : NULL;
-    blobs_count_spec(state->blobs, spec, 1);
-    blobs_count_spec(state->blobs, old, -1);
-    spec_unref(old);
-}
-
-bool step_is_job(const struct step *step)
-{
-    return (step->target != NULL && step->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
-           (step->rule != 0 && step->deployment->rules[step->rule - 1]->job);
+    deployment_edit(state, step->change->deployment)->changed = true;
 }
 
 /* Does it count against the release that the step's child has exited with success? */
-static bool has_quit(const struct step *step, const struct child_record *child)
+static bool has_quit(const struct state *state, const struct step *step,
+                     const struct child_record *child)
 {
-    return step->deployment->gradual && !step_is_job(step) && child_has_quit(child);
+    return step->change->deployment->gradual && !change_is_job(step->change) &&
+           child_has_quit(state, child);
 }
 
 static const struct child_record *subject_of(const struct state *state, const struct step *step)
@@ -66,7 +51,7 @@ static void step_skip(struct state *state, struct step *step)
 static void step_fail(struct state *state, struct step *step, const struct child_record *child,
                       const char *reason)
 {
-    Brood__Deployment *head = step->deployment->head;
+    Brood__Deployment *head = step->change->deployment->head;
     Brood__FailingChild *failing = message_new(&brood__failing_child__descriptor);
     failing->name = step_subject(step);
     failing->reason = g_strdup(reason);
@@ -80,13 +65,14 @@ static void step_fail(struct state *state, struct step *step, const struct child
     head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);
     head->failing[head->n_failing++] = failing;
     if (step->surge == SURGE_STARTING) remove_surge_replica(state, step);
-    step->deployment->progress_index = state->revision;
+    step->was_stranded = false;
+    step->change->deployment->progress_index = state->revision;
     step_enter(state, step, STEP(FAILED));
 }
 
 static void step_pass(struct state *state, struct step *step)
 {
-    step->deployment->progress_index = state->revision;
+    step->change->deployment->progress_index = state->revision;
     if (step->surge == SURGE_STARTING) {
         step->surge = SURGE_SERVING;
         step_enter(state, step, STEP(WAITING));
@@ -100,11 +86,11 @@ static void step_pass(struct state *state, struct step *step)
 
 /* How it ended. While it starts again, its agent reports that; once it runs, only its last exit
  * is known. For g_free. */
-static char *failure_of(const struct child_record *child)
+static char *failure_of(const struct state *state, const struct child_record *child)
 {
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
         return g_strdup("it was stopped on request before it had passed");
-    if (child_has_quit(child))
+    if (child_has_quit(state, child))
         return g_strdup("it has exited with success, but is expected to serve");
     if (child->state == BROOD__CHILD_STATE__STARTING && child->rare->last_failure != NULL &&
         child->prefetch == NULL)
@@ -120,7 +106,7 @@ static char *failure_of(const struct child_record *child)
 /* A rollback cannot put the files back, but the process still has what it had read before. */
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
-    const Brood__Deployment *head = step->deployment->head;
+    const Brood__Deployment *head = step->change->deployment->head;
     return child->rare->reload_error != NULL &&
            child->rare->reloaded_index == child->rare->reload_index &&
            child->rare->reload_index >= head->create_index && !head->rolling_back;
@@ -128,13 +114,12 @@ static bool reload_has_failed(const struct step *step, const struct child_record
 
 static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
 {
-    const struct deployment *deployment = step->deployment;
+    const struct deployment *deployment = step->change->deployment;
     if (child->state == BROOD__CHILD_STATE__COMPLETED ||
         child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         step_pass(state, step);
-    } else if (child_is_up(child) && !(deployment->gradual && step_is_job(step))) {
-        bool known_to_work = step->action == STEP_ACTION(UPDATE) && !step->disrupts &&
-                             child->lineage.unproven <= 1 && step->failures == 0;
+    } else if (child_is_up(child) && !(deployment->gradual && change_is_job(step->change))) {
+        bool known_to_work = step->trusted && step->failures == 0;
         if (known_to_work || deployment->head->update->stable_ms == 0) step_pass(state, step);
         else step_enter(state, step, STEP(WATCHING));
     }
@@ -146,23 +131,22 @@ static void judge(struct state *state, struct step *step)
     if (step->state != STEP(STARTING) && step->state != STEP(WATCHING) && step->state != STEP(DONE))
         return;
     const struct child_record *child = subject_of(state, step);
-    if (child == NULL || step->target == NULL) {
+    if (child == NULL || step_target(step) == NULL) {
         if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
         return;
     }
-    if (step->surge != SURGE_STARTING && spec_equal(child->spec, step->target)) {
+    if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
         step->generation = child->generation;
-        step_set_spec(state, &step->target, child->spec); /* one copy for both */
-    }
-    bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(step, child)) &&
+    bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(state, step, child)) &&
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (given_up || prefetch_has_failed(child) ||
-        step->failures >= step->deployment->head->update->max_failures) {
-        g_autofree char *reason = failure_of(child);
+        step->failures >= step->change->deployment->head->update->max_failures) {
+        g_autofree char *reason = failure_of(state, child);
         step_fail(state, step, child, reason);
     } else if (reload_has_failed(step, child)) {
         step_fail(state, step, child, child->rare->reload_error);
-    } else if (!step->deployment->gradual && child->prefetch != NULL && child->prefetch->done) {
+    } else if (!step->change->deployment->gradual && child->prefetch != NULL &&
+               child->prefetch->done) {
         prefetch_retry(state, child); /* a rollout has left it; its node's response now stops it */
     } else if (step->state == STEP(STARTING) &&
                child->rare->reloaded_index >= child->rare->reload_index) {
@@ -171,20 +155,6 @@ static void judge(struct state *state, struct step *step)
 }
 
 /* ---------------------------------------------------------------- beginning */
-
-/* Time has passed since the manifest was checked. max_children is not checked again: surge replicas
- * and the children that are deleted last may exceed it for a while. */
-static bool may_put(const struct state *state, const Brood__ChildSpec *spec,
-                    struct apply_result *result)
-{
-    struct room_request room = {.supervisor = spec->supervisor, .field = ""};
-    if (!check_supervisor_room(state, &room, &result->fault)) return false;
-    if (state_child(state, spec->name) != NULL) return true;
-    if (state_child_count(state) >= LIMIT_CHILDREN)
-        return fault_set(&result->fault, FAULT_LIMIT, "",
-                         "the cluster has no room for more children");
-    return check_name_free(state, spec->name, "", result);
-}
 
 static void request_child(struct state *state, char *name, Brood__ChildRequest__Kind kind)
 {
@@ -200,9 +170,9 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
 {
     for (size_t i = 0; i < deployment->step_count; i++) {
         const struct step *step = &deployment->steps[i];
-        if (step->state != STEP(FAILED) || step->target == NULL) continue;
+        if (step->state != STEP(FAILED) || step_target(step) == NULL) continue;
         const struct supervisor_record *supervisor =
-            state_supervisor(state, step->target->supervisor);
+            state_supervisor(state, step_target(step)->supervisor);
         if (supervisor == NULL || supervisor->reason[0] == '\0') continue;
         g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
         for (guint j = 0; j < children->len; j++) {
@@ -224,7 +194,7 @@ static void retry(struct state *state, const struct step *step)
         return;
     }
     bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
-                   child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(step, child);
+                   child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(state, step, child);
     bool is_stale = child->rare->reload_error != NULL &&
                     child->rare->reloaded_index == child->rare->reload_index;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
@@ -232,27 +202,51 @@ static void retry(struct state *state, const struct step *step)
     else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
 }
 
+/* Creates the step's child, or its surge replica. `live` is the child that this stands in for. */
+static void create_subject(struct state *state, const struct step *step, const char *name,
+                           const struct child_record *live)
+{
+    const struct change *change = step->change;
+    const struct service_record *service = state_service(state, change->name);
+    struct child_origin origin = {.stands_in_for = live};
+    if (live == NULL) {
+        origin.stopped = (service != NULL && service->stopped) ||
+                         (change->was_stopped && deployment_is_rollback(change->deployment));
+    }
+    if (change->target->service != NULL && change->count == COUNT_PER_NODE)
+        origin.pinned_node = per_node_node_of(state, change->name, step->name);
+    child_create(state, name, spec_ref(change->target), &origin);
+}
+
 static void step_begin(struct state *state, struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
+    struct spec *target = step_target(step);
     step->failures = 0;
+    if (child != NULL && child->no_node_fits)
+        step->was_stranded = child->has_run || child_ran_well(state, child) ||
+                             deployment_is_rollback(step->change->deployment);
     step_enter(state, step, STEP(STARTING));
-    if (step->target == NULL) {
+    if (target == NULL) {
         if (child != NULL) child_remove(state, child);
         return;
     }
     if (step_needs_surge(step, child)) step->surge = SURGE_STARTING;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(step->target);
-    g_free(spec->name);
-    spec->name = step_subject(step);
-    struct apply_result result = {0};
-    if (may_put(state, spec, &result)) {
-        child_put_spec(state, spec, spec_new(spec), NULL, &result);
-        retry(state, step);
+    g_autofree char *name = step_subject(step);
+    struct fault fault;
+    if (!check_child_room(state, name, target, &fault)) { /* time has passed since the check */
+        step_fail(state, step, NULL, fault.detail);
+    } else if (step->surge == SURGE_STARTING) {
+        create_subject(state, step, name, child);
+    } else if (child == NULL || child->removing) {
+        create_subject(state, step, name, NULL);
+    } else if (step->action == STEP_ACTION(RESTART)) {
+        if (child->desired == BROOD__DESIRED__DESIRED_RUNNING)
+            request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
     } else {
-        step_fail(state, step, NULL, result.fault.detail);
+        if (step->action != STEP_ACTION(NONE)) child_change_spec(state, child, target);
+        retry(state, step);
     }
-    apply_result_clear(&result);
 }
 
 /* The step's child, if it runs on although its node has the new artifacts; or NULL. */
@@ -285,91 +279,95 @@ static void note_block(struct state *state, struct deployment *deployment,
 
 /* Children that are down go first: replacing them costs nothing, and the others wait for them. So
  * do those that are up between two crashes. */
-static void begin_steps(struct state *state, struct deployment *deployment)
+static void begin_steps(struct state *state, struct deployment *deployment, struct pacer *pacer)
 {
-    struct pacer pacer;
-    pacer_open(&pacer, state, deployment);
+    uint32_t made = state->made;
     for (size_t i = 0; i < deployment->step_count; i++)
-        stop_if_fetched(state, &pacer, &deployment->steps[i]);
+        stop_if_fetched(state, pacer, &deployment->steps[i]);
     for (int sound = 0; sound <= 1; sound++) {
         for (size_t i = 0; i < deployment->step_count; i++) {
             struct step *step = &deployment->steps[i];
             if (step->state != STEP(WAITING)) continue;
             bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
             if (is_sound != sound) continue;
-            enum pacer_decision decision = pacer_may_begin(&pacer, step);
+            enum pacer_decision decision = pacer_may_begin(pacer, step);
             if (decision == PACER_GO) step_begin(state, step);
             else if (decision == PACER_NEVER) step_skip(state, step);
         }
     }
-    note_block(state, deployment, &pacer);
-    pacer_close(&pacer);
+    if (state->made != made && deployment->order != NULL)
+        siblings_set_order(state, deployment->order);
 }
 
 /* ------------------------------------------------------- ending, turning back */
 
-/* No response shows it, so the child's modify_index stays. */
-static void mark_proven(struct state *state, const struct step *step)
+/* Have all of its children passed with the target, and has one of them run it? */
+static bool has_run_well(const struct state *state, const struct change *change)
 {
-    const struct child_record *child = state_child(state, step->name);
-    if (child == NULL || child->lineage.unproven == 0 ||
-        child->desired != BROOD__DESIRED__DESIRED_RUNNING)
+    bool returns = deployment_is_rollback(change->deployment), has_run = returns;
+    if (change->target == NULL || change->has_no_fallback || (returns && change_is_job(change)))
+        return false;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        const struct child_record *child = state_child(state, step->name);
+        if (step->action == STEP_ACTION(DELETE) || (step->state == STEP(SKIPPED) && returns) ||
+            (step->state == STEP(FAILED) && step->was_stranded))
+            continue;
+        if (step->state != STEP(DONE)) return false;
+        has_run = has_run || (child != NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING);
+    }
+    return has_run;
+}
+
+/* What an aborted deployment has finished is not recorded: a later rollback would return to a mix
+ * of two releases. */
+static void record_outcome(struct state *state, const struct deployment *deployment,
+                           Brood__Deployment__State end)
+{
+    Brood__Deployment__Kind kind = deployment->head->kind;
+    if (end == DEPLOYMENT(ABORTED) || kind == DEPLOYMENT_KIND(SCALE) ||
+        kind == DEPLOYMENT_KIND(RESTART))
         return;
-    struct child_record *next = child_copy(child);
-    next->lineage.unproven = 0;
-    state_load_child(state, next);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (has_run_well(state, change))
+            workload_record_good_run(state, change->name, change->target);
+    }
+}
+
+/* A service that is pruned, or becomes a single child, stays until its last replica goes. */
+static void remove_emptied_services(struct state *state, const struct deployment *ended)
+{
+    for (size_t i = 0; i < ended->change_count; i++) {
+        const struct change *change = &ended->changes[i];
+        if ((change->target == NULL || change->target->service == NULL) &&
+            state_service(state, change->name) != NULL &&
+            !service_has_replicas(state, change->name))
+            state_remove_service(state, change->name);
+    }
 }
 
 void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
                  const char *reason)
 {
+    record_outcome(state, deployment, end);
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         remove_surge_replica(state, step);
         /* Its node says so again, and prefetch_apply_status decides who may stop it. */
         if (fetched_child(state, step) != NULL) prefetch_retry(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
-        /* A release is good as a whole, or a later rollback would leave a mix of two. */
-        if (step->state == STEP(DONE) &&
-            (end == DEPLOYMENT(SUCCEEDED) || end == DEPLOYMENT(ROLLED_BACK)))
-            mark_proven(state, step);
     }
     deployment_enter(state, deployment, end, reason);
+    remove_emptied_services(state, deployment);
 }
 
-static void reverse_step(struct state *state, struct step *step)
+void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *settings)
 {
-    const struct child_record *child = state_child(state, step->name);
-    bool exists = child != NULL && !child->removing;
-    bool is_back = step->before == NULL ? !exists : exists && spec_equal(child->spec, step->before);
-    bool has_completed =
-        exists && child->state == BROOD__CHILD_STATE__COMPLETED && !has_quit(step, child);
-    if (is_back || step_is_job(step) || has_completed) {
-        step_skip(state, step);
-        return;
-    }
-    g_autofree char *surge = step_surge_name(step);
-    if (step->surge == SURGE_STARTING || !child_is_up(state_child(state, surge)))
-        remove_surge_replica(state, step);
-    step_set_spec(state, &step->target, step->before);
-    step->action = step->target == NULL ? STEP_ACTION(DELETE)
-                   : exists             ? STEP_ACTION(UPDATE)
-                                        : STEP_ACTION(CREATE);
-    step->disrupts =
-        step->action == STEP_ACTION(UPDATE) && change_disrupts(child->spec, step->target);
-    step->generation = 0;
-    step_enter(state, step, STEP(WAITING));
-}
-
-void rollout_reverse(struct state *state, struct deployment *deployment,
-                     Brood__SupervisorSpec *settings)
-{
-    for (size_t i = 0; i < deployment->step_count; i++)
-        reverse_step(state, &deployment->steps[i]);
+    if (settings == NULL || state_supervisor(state, settings->name) == NULL) return;
     Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
-    put.spec = settings;
-    if (put.spec == NULL || state_supervisor(state, put.spec->name) == NULL) return;
     struct apply_result result = {0};
+    put.spec = settings;
     MESSAGE_SET(&put, by_manifest, true);
     apply_put_supervisor(state, &put, &result);
     apply_result_clear(&result);
@@ -379,7 +377,8 @@ void rollout_roll_back(struct state *state, struct deployment *deployment, const
 {
     deployment->head->rolling_back = true;
     rollout_restart_siblings(state, deployment);
-    rollout_reverse(state, deployment, deployment->supervisor_before);
+    deployment_reverse(state, deployment);
+    rollout_restore_supervisor(state, deployment->supervisor_before);
     deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
 }
 
@@ -391,23 +390,13 @@ static char *last_failure(const Brood__Deployment *head, const char *prefix)
     return g_strdup_printf("%s'%s' has failed: %s", prefix, last->name, last->reason);
 }
 
-/* After a rollback: has a child failed with the very spec that it was to return to? */
-static bool keeps_failed_spec(const struct deployment *deployment)
-{
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
-        if (step->state == STEP(SKIPPED) && step->action == STEP_ACTION(NONE) &&
-            !step_is_job(step) && step_failure(step) != NULL)
-            return true;
-    }
-    return false;
-}
-
 static void succeed(struct state *state, struct deployment *deployment)
 {
     const Brood__Deployment *head = deployment->head;
     if (head->rolling_back) {
-        bool no_better_spec = keeps_failed_spec(deployment);
+        bool no_better_spec = false;
+        for (size_t i = 0; i < deployment->change_count; i++)
+            no_better_spec = no_better_spec || deployment->changes[i].has_no_fallback;
         g_autofree char *reason =
             last_failure(head, no_better_spec ? "there is no better spec to return to, and " : "");
         rollout_end(state, deployment,
@@ -423,6 +412,47 @@ static void succeed(struct state *state, struct deployment *deployment)
     deployment_enter(state, deployment_edit(state, undone), DEPLOYMENT(ROLLED_BACK), reason);
 }
 
+/* All that is left are children that have their target, and cannot run anywhere. That is not the
+ * fault of the release, so it stays. But it is no success either. */
+static void end_stranded(struct state *state, struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->state != STEP(STARTING)) continue;
+        const struct child_record *child = subject_of(state, step);
+        g_autofree char *condition = child_condition(child);
+        step_fail(state, step, child, condition);
+        step->was_stranded = true;
+    }
+    const Brood__Deployment *head = deployment->head;
+    const Brood__FailingChild *last = head->failing[head->n_failing - 1];
+    g_autofree char *reason = g_strdup_printf(
+        "all other children are done, but '%s' cannot run at present (%s); it starts with its new "
+        "spec as soon as it can",
+        last->name, last->reason);
+    rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
+}
+
+/* Begins the steps that may, and decides what it means if none can. */
+static void pace(struct state *state, struct deployment *deployment)
+{
+    const size_t *counts = deployment->by_state;
+    struct pacer pacer;
+    pacer_open(&pacer, state, deployment);
+    begin_steps(state, deployment, &pacer);
+    if (!pacer.moving && pacer.needs_promotion && pacer.reason == NULL) {
+        deployment_enter(state, deployment, DEPLOYMENT(PAUSED),
+                         "its canaries have passed; promote it, or roll it back");
+        MESSAGE_SET(deployment->head, awaits_promotion, true);
+    } else if (!pacer.moving && !pacer.failed && counts[STEP(WAITING)] == 0 &&
+               counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] > 0) {
+        end_stranded(state, deployment);
+    } else {
+        note_block(state, deployment, &pacer);
+    }
+    pacer_close(&pacer);
+}
+
 /* A rollback that fails stops where it is: going on would take down what still works. */
 static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
 {
@@ -430,13 +460,15 @@ static void handle_failure(struct state *state, struct deployment *deployment, b
     bool returns = deployment_is_rollback(deployment);
     g_autofree char *reason =
         last_failure(head, returns ? "the rollback has stopped, because " : "");
-    if (returns || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps))
+    bool has_no_way_back = returns || (head->kind == DEPLOYMENT_KIND(RESTART) &&
+                                       head->update->on_failure != ON_FAILURE(PAUSE));
+    if (has_no_way_back || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps))
         rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
     else if (head->update->on_failure == ON_FAILURE(ROLLBACK))
         rollout_roll_back(state, deployment, reason);
     else if (head->update->on_failure == ON_FAILURE(PAUSE))
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
-    else begin_steps(state, deployment);
+    else pace(state, deployment);
 }
 
 /* Judging may touch more steps. Those before the present one are left for the next call. */
@@ -460,12 +492,13 @@ static void advance(struct state *state, struct deployment *deployment)
         return;
     }
     judge_touched(state, deployment);
-    if (deployment->head->state == DEPLOYMENT(PAUSED)) return;
+    bool canary_has_failed = deployment->head->awaits_promotion && counts[STEP(FAILED)] > 0;
+    if (deployment->head->state == DEPLOYMENT(PAUSED) && !canary_has_failed) return;
     bool has_open_steps =
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
     if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
     else if (!has_open_steps) succeed(state, deployment);
-    else if (deployment->gradual || counts[STEP(WAITING)] > 0) begin_steps(state, deployment);
+    else if (deployment->gradual || counts[STEP(WAITING)] > 0) pace(state, deployment);
 }
 
 void deployments_advance(struct state *state)

@@ -1,38 +1,77 @@
-/* rollout.h — what the files on deployments share. A `struct deployment` or `struct step` that is
- * not const comes from deployment_edit. */
+/* rollout.h — what the files on deployments share. A deployment, change or step that is not const
+ * belongs to a draft, or comes from deployment_edit. */
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_ROLLOUT_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_ROLLOUT_H
 
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/workload.h"
+#include "raft_fsm/services/budget.h"
 
 #define REASON_ROLLBACK "a rollback was requested"
+#define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
 
-/* ---- deploy.c: from a manifest to a deployment */
-/* Does it leave its children to the deployment, instead of changing all of them at once? */
+/* ---- deploy.c: how a deployment begins */
+/* Does it replace children a few at a time, instead of all at once? */
 bool manifest_is_gradual(const Brood__ApplyManifest *command);
-bool check_deployment_room(const struct state *state, const Brood__ApplyManifest *command,
+/* Is there room for one more gradual deployment? One that supersedes `replaced` (or NULL) has. */
+bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault);
 /* Before any child is changed: sets result->deployment to the one that carries out result->plan.
  * That is a new one, unless the same manifest is being deployed or has been. */
 void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
                             struct apply_result *result);
-/* What a rollback returns to: the last generation that ran well, or the current one if none that is
- * kept did. A reference. */
-struct spec *child_last_good_spec(const struct state *state, const struct child_record *child);
+/* The policy of a deployment whose manifest has no `update`: all at once, and only watched. */
+Brood__UpdatePolicy plain_update_policy(void);
+/* An empty draft for the command under way, with a copy of `update`. `pace` may be NULL. */
+struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
+                                    const Brood__UpdatePolicy *update, const Brood__Pace *pace);
+void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace);
+/* Sets in a change of a draft what a rollback returns to: the last generation that ran well, or the
+ * newest one if none did. */
+void change_set_fallback(const struct state *state, struct change *change);
+/* Takes ownership of a draft without steps. Aborts the deployments that have one of its names,
+ * gives its services their targets, and returns its number. */
+uint64_t deployment_begin(struct state *state, struct deployment *draft);
+/* Stores the target and count of a change in its service's record, if it is a service. */
+void change_put_service(struct state *state, const struct change *change);
+
+/* ---- steps.c: from changes to steps */
 /* Can going from one spec to the other take the child out of service? */
-bool change_disrupts(const struct spec *from, const struct spec *to);
-/* The head of a deployment that the command under way makes. */
-Brood__Deployment *deployment_head_new(const struct state *state,
-                                       const Brood__UpdatePolicy *update);
-/* Takes ownership of a new deployment, and aborts those that have one of its children. */
-void deployment_begin(struct state *state, struct deployment *deployment);
+bool spec_change_disrupts(const struct spec *from, const struct spec *to);
+/* Appends the steps of a draft's change. With `watches`, a child that has its target gets a step
+ * if it is not up. `taken` is the set of names that have a step in this draft. */
+void change_derive_steps(const struct state *state, struct change *change, bool watches,
+                         GHashTable *taken);
+/* Gives a change of an active deployment another target or count. Steps that still lead there keep
+ * their state. */
+void change_amend(struct state *state, struct change *change, const struct spec *target,
+                  int32_t count);
+/* Makes each change of an active deployment, other than a job, lead back to its `before`. */
+void deployment_reverse(struct state *state, struct deployment *deployment);
+
+/* ---- rollback.c: drafts that return to earlier specs. NULL and a fault if that is refused. */
+/* Takes back an ended deployment. */
+struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
+                                          const Brood__Pace *pace, struct fault *fault);
+/* Takes back everything that its owner has deployed to its supervisor after an ended deployment. */
+struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
+                                          const Brood__Pace *pace, struct fault *fault);
+/* Returns a service or child to an earlier generation: ServiceRequest ROLLBACK. */
+struct deployment *rollback_of_workload(const struct state *state,
+                                        const Brood__ServiceRequest *request, struct fault *fault);
+/* Takes ownership of such a draft, as deployment_begin, and restores the supervisor's settings. */
+uint64_t rollback_begin(struct state *state, struct deployment *draft);
 
 /* ---- deployment_requests.c */
+bool check_pace(const Brood__Pace *pace, struct fault *fault);
 bool check_deployment_request(const struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result);
 void apply_deployment_request(struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result);
+/* Reverses an active deployment at that pace (or NULL). One that `returns_already` goes on. */
+void deployment_roll_back(struct state *state, struct deployment *deployment,
+                          const Brood__Pace *pace, bool returns_already);
 /* After a recovery: what the older copy was rolling out may have been taken back since. */
 void deployments_pause_all(struct state *state);
 
@@ -42,33 +81,31 @@ void deployments_advance(struct state *state);
 void apply_deployment_timeout(struct state *state, const Brood__DeploymentTimeout *command,
                               struct apply_result *result);
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next);
-/* Changes `target` or `before` of a step in an active deployment; `spec` may be NULL. */
-void step_set_spec(struct state *state, struct spec **place, const struct spec *spec);
 /* Removes its surge replicas, and leaves all other children as they are. */
 void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
                  const char *reason);
-/* Makes the steps lead back to `before`, and restores the supervisor's `settings` (or NULL). */
-void rollout_reverse(struct state *state, struct deployment *deployment,
-                     Brood__SupervisorSpec *settings);
-/* The same for an active deployment, which will then end as rolled_back. */
+/* Reverses an active deployment, which will then end as rolled_back. */
 void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason);
+/* Gives a supervisor these settings again, if it exists. Accepts NULL. */
+void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *settings);
 /* Starts the children that a supervisor with `on_limit: stop_all` has stopped along with a failed
  * step. */
 void rollout_restart_siblings(struct state *state, const struct deployment *deployment);
-/* A job is there to complete. It is never rolled back, which would run the former one again. */
-bool step_is_job(const struct step *step);
 
 /* ---- rollout_pacer.c: whether a waiting step may begin */
 struct pacer {
     const struct state *state;
     const struct deployment *deployment;
-    size_t busy;         /* steps that count for max_parallel */
-    size_t open;         /* steps that have not ended, other than deletions */
-    bool moving;         /* some step has begun and not ended */
-    bool failed;         /* some step has */
-    GHashTable *missed;  /* group or stem → its members that are missed; a cache */
-    char *reason;        /* why the first blocked step waits; NULL: none is blocked */
-    uint64_t blocked_by; /* the same as a hash: see struct deployment */
+    struct budget budget;
+    struct tally *tallies; /* one for each change */
+    GHashTable *stranded;  /* the steps that have begun, and whose child cannot run anywhere */
+    size_t busy;           /* steps that count for max_parallel */
+    size_t open;           /* steps that have not ended, other than deletions and stranded ones */
+    bool moving;           /* some step has begun and not ended, other than a stranded one */
+    bool failed;           /* some step has */
+    bool needs_promotion;  /* a step waits because its service has enough canaries */
+    char *reason;          /* why the first blocked step waits; NULL: none is blocked */
+    uint64_t blocked_by;   /* the same as a hash: see struct deployment */
 };
 enum pacer_decision { PACER_GO, PACER_WAIT, PACER_NEVER };
 void pacer_open(struct pacer *pacer, const struct state *state,

@@ -1,40 +1,35 @@
-/* rollout_pacer.c — when a waiting step may begin: after those that it names, within max_parallel,
- * and only while the child's peers are ready. Its peers are the other replicas of its name and the
- * members of its groups. */
+/* rollout_pacer.c — when a waiting step may begin: after the entries that it names, within
+ * max_parallel and the number of canaries, and as far as the availability budget allows. */
 #include "base/hash.h"
 #include "base/message.h"
 #include "model/limits.h"
-#include "model/manifest/manifest.h"
-#include "model/spec/spec.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
 #include <string.h>
 
-static bool is_held(const struct pacer *pacer, const struct step *step);
-
-void pacer_open(struct pacer *pacer, const struct state *state, const struct deployment *deployment)
-{
-    *pacer = (struct pacer){.state = state, .deployment = deployment};
-    pacer->missed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
-        bool waits = step->state == STEP(WAITING);
-        bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
-        bool keeps_turn = waits && step->surge != SURGE_NONE && !is_held(pacer, step);
-        pacer->busy += step->disrupts && (begun || keeps_turn);
-        pacer->moving = pacer->moving || begun;
-        pacer->open += step->target != NULL && (waits || begun);
-        pacer->failed = pacer->failed || step->state == STEP(FAILED);
-    }
-}
-
-void pacer_close(struct pacer *pacer)
-{
-    g_hash_table_unref(pacer->missed);
-    g_free(pacer->reason);
-}
-
 enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_GONE, UNTIL_HEARD };
+
+/* What `after` says of a change. */
+struct order_decision {
+    enum pacer_decision decision;
+    enum until until;
+    char awaited[LIMIT_NAME_SIZE + 1]; /* "": a step of this deployment, or nothing */
+};
+
+/* The steps of one change. */
+struct tally {
+    size_t replacing; /* creations and updates that have not ended, other than stranded ones */
+    size_t canaries;  /* children that have been given the target, and should run it */
+    bool has_failed;  /* a creation or an update has */
+    bool disrupts;    /* it replaces processes */
+    bool is_ordered;  /* `order` has been worked out */
+    struct order_decision order;
+};
+
+static struct tally *tally_of(const struct pacer *pacer, const struct change *change)
+{
+    return &pacer->tallies[change - pacer->deployment->changes];
+}
 
 static enum pacer_decision block(struct pacer *pacer, const struct step *step, const char *other,
                                  enum until until)
@@ -53,136 +48,139 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
 static const struct step *own_step(const struct pacer *pacer, const char *name)
 {
     const struct step *step = state_step(pacer->state, name);
-    return step != NULL && step->deployment == pacer->deployment ? step : NULL;
+    return step != NULL && step->change->deployment == pacer->deployment ? step : NULL;
+}
+
+/* ----------------------------------------------------------------- stranded */
+
+static bool is_on_lost_node(const struct state *state, const struct child_record *child)
+{
+    return child->node != NULL && node_is_gone(state_node(state, child->node));
+}
+
+/* Is it unable to run, and is that no fault of its spec? */
+static bool is_stranded(const struct state *state, const struct child_record *child)
+{
+    return is_on_lost_node(state, child) || (child->no_node_fits && child->has_run);
+}
+
+/* A replica for which there was no node may take the place of one that is being replaced. So it is
+ * their number that counts, and not which they are. */
+static void find_stranded(struct pacer *pacer, const struct change *change)
+{
+    size_t allowance = 0;
+    for (size_t i = 0; i < change->step_count; i++)
+        allowance += change_step(change, i)->was_stranded;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step->state != STEP(STARTING) || step->surge == SURGE_STARTING) continue;
+        const struct child_record *child = state_child(pacer->state, step->name);
+        if (child == NULL) continue;
+        bool is_allowed = child->no_node_fits && allowance > 0;
+        allowance -= is_allowed;
+        if (is_allowed || is_stranded(pacer->state, child))
+            g_hash_table_add(pacer->stranded, (void *)step);
+    }
 }
 
 /* -------------------------------------------------------------------- after */
 
-static enum pacer_decision check_predecessor(struct pacer *pacer, const struct step *step,
-                                             const char *name, bool completed)
+static void await(struct order_decision *order, const char *name, bool completed)
 {
-    const struct step *its = own_step(pacer, name);
-    const struct child_record *child = state_child(pacer->state, name);
-    if (its != NULL && (its->state == STEP(FAILED) || its->state == STEP(SKIPPED)))
-        return PACER_NEVER;
-    if (its != NULL && its->state != STEP(DONE)) return PACER_WAIT;
-    /* The record of a completed job expires. */
-    bool met = child == NULL ? completed
-                             : child->state == BROOD__CHILD_STATE__COMPLETED ||
-                                   (!completed && child_is_up(child));
-    return met ? PACER_GO : block(pacer, step, name, completed ? UNTIL_COMPLETED : UNTIL_READY);
+    *order = (struct order_decision){PACER_WAIT, completed ? UNTIL_COMPLETED : UNTIL_READY, ""};
+    g_strlcpy(order->awaited, name, sizeof order->awaited);
 }
 
-static enum pacer_decision check_predecessors(struct pacer *pacer, const struct step *step)
+/* Stopped and stranded replicas hold nothing up, provided that another one is ready. */
+static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule__After *after,
+                              struct order_decision *order)
 {
-    if (step->rule == 0 || deployment_is_rollback(pacer->deployment)) return PACER_GO;
-    const Brood__RolloutRule *rule = pacer->deployment->rules[step->rule - 1];
-    for (size_t i = 0; i < rule->n_after; i++) {
-        /* From the last, which is the one most likely to be unfinished. */
-        for (size_t left = replicas_count(rule->after[i]->of); left > 0; left--) {
-            g_autofree char *name = replicas_name(rule->after[i]->of, left - 1);
-            enum pacer_decision decision =
-                check_predecessor(pacer, step, name, rule->after[i]->completed);
-            if (decision != PACER_GO) return decision;
+    const struct change *its = state_change(pacer->state, after->name);
+    for (size_t i = 0; its != NULL && its->deployment == pacer->deployment && i < its->step_count;
+         i++) {
+        const struct step *step = change_step(its, i);
+        if (step->action == STEP_ACTION(DELETE) || g_hash_table_contains(pacer->stranded, step))
+            continue;
+        if (step->state == STEP(FAILED) || step->state == STEP(SKIPPED)) {
+            order->decision = PACER_NEVER;
+            return;
+        }
+        if (step->state != STEP(DONE)) order->decision = PACER_WAIT;
+    }
+    if (order->decision != PACER_GO) return;
+    g_autoptr(GPtrArray) children = workload_children(pacer->state, after->name);
+    /* The record of a completed job expires, and a service may have a count of 0. */
+    bool is_met = children->len == 0 &&
+                  (after->completed || state_service(pacer->state, after->name) != NULL);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        if (child->state == BROOD__CHILD_STATE__COMPLETED ||
+            (!after->completed && child_is_up(child))) {
+            is_met = true;
+        } else if (after->completed ||
+                   (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+                    !is_stranded(pacer->state, child) &&
+                    !g_hash_table_contains(pacer->stranded, own_step(pacer, child->name)))) {
+            await(order, child->name, after->completed);
+            return;
         }
     }
-    return PACER_GO;
+    if (!is_met) await(order, after->name, after->completed);
+}
+
+static const struct order_decision *order_of(const struct pacer *pacer, const struct change *change)
+{
+    struct tally *tally = tally_of(pacer, change);
+    if (tally->is_ordered || change->rule == NULL || deployment_is_rollback(pacer->deployment))
+        return &tally->order;
+    tally->is_ordered = true;
+    for (size_t i = 0; i < change->rule->n_after && tally->order.decision == PACER_GO; i++)
+        check_predecessor(pacer, change->rule->after[i], &tally->order);
+    return &tally->order;
 }
 
 /* Does `after` keep it waiting? */
 static bool is_held(const struct pacer *pacer, const struct step *step)
 {
-    struct pacer aside = {.state = pacer->state, .deployment = pacer->deployment};
-    bool held = step->state == STEP(WAITING) && check_predecessors(&aside, step) != PACER_GO;
-    g_free(aside.reason);
-    return held;
+    return step->state == STEP(WAITING) && order_of(pacer, step->change)->decision != PACER_GO;
 }
 
 /* -------------------------------------------------------------------- peers */
 
-struct missed {
-    size_t count;
-    char name[LIMIT_NAME_SIZE + 1]; /* one of them */
-};
-
-struct census {
-    const struct pacer *pacer;
-    const char *stem, *supervisor;
-    struct missed *missed;
-};
-
-static void add_missed(struct missed *missed, const char *name)
+/* Nothing waits for a child that is to be deleted, or for one whose failure `on_failure: continue`
+ * has accepted. Nor, when nothing else moves, for one that `after` holds back: the two would wait
+ * for each other. A rollback may stop the last replica that serves, because that serves the release
+ * which is to go. */
+static enum absence judge_absence(const struct child_record *peer, void *data)
 {
-    if (missed->count++ == 0) g_strlcpy(missed->name, name, sizeof missed->name);
+    const struct pacer *pacer = data;
+    const struct step *its = own_step(pacer, peer->name);
+    if (its != NULL && (its->action == STEP_ACTION(DELETE) ||
+                        (its->state == STEP(FAILED) && its->action != STEP_ACTION(NONE)) ||
+                        (!pacer->moving && is_held(pacer, its))))
+        return ABSENCE_IGNORED;
+    if (its != NULL && its->state == STEP(FAILED))
+        return pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts
+                   ? ABSENCE_IGNORED
+                   : ABSENCE_COUNTS;
+    if (!g_hash_table_contains(pacer->stranded, its) && !is_stranded(pacer->state, peer))
+        return ABSENCE_COUNTS;
+    return deployment_is_rollback(pacer->deployment) ? ABSENCE_IGNORED : ABSENCE_STRANDED;
 }
 
-/* Nothing waits for a surge replica, for a child that is to be deleted, or for one whose failure
- * `on_failure: continue` has accepted. Nor, when nothing else moves, for one that `after` holds
- * back: the two would wait for each other. */
-static bool count_member(const struct child_record *child, void *data)
-{
-    const struct census *census = data;
-    if (!child_is_missed(child)) return true;
-    const struct step *its = own_step(census->pacer, child->name);
-    if (its != NULL && !census->pacer->moving && is_held(census->pacer, its)) return true;
-    if (its == NULL ||
-        (its->target != NULL && its->state != STEP(FAILED) && strcmp(its->name, child->name) == 0))
-        add_missed(census->missed, child->name);
-    return true;
-}
-
-static bool count_replica(const struct child_record *child, void *data)
-{
-    const struct census *census = data;
-    if (!g_str_has_prefix(child->name, census->stem)) return false;
-    const char *number = child->name + strlen(census->stem);
-    bool is_replica = number[strspn(number, "0123456789")] == '\0' &&
-                      strcmp(child->spec->supervisor, census->supervisor) == 0;
-    return !is_replica || count_member(child, data);
-}
-
-/* Of the group `name`; or with a supervisor, of its replicas with the stem `name`. */
-static struct missed *missed_of(struct pacer *pacer, const char *name, const char *supervisor)
-{
-    g_autofree char *key = g_strconcat(name, " ", supervisor, NULL);
-    struct census census = {pacer, name, supervisor, g_hash_table_lookup(pacer->missed, key)};
-    if (census.missed != NULL) return census.missed;
-    census.missed = g_new0(struct missed, 1);
-    if (supervisor != NULL) state_each_child(pacer->state, name, count_replica, &census);
-    else state_each_member(pacer->state, name, NULL, count_member, &census);
-    g_hash_table_insert(pacer->missed, g_steal_pointer(&key), census.missed);
-    return census.missed;
-}
-
-/* With this child, no set of peers may miss more than max_parallel. */
-static enum pacer_decision check_peers(struct pacer *pacer, const struct step *step,
-                                       const struct child_record *child)
-{
-    g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
-    g_autofree char *stem = replica_stem(child->name, NULL);
-    if (stem != NULL) g_ptr_array_add(sets, missed_of(pacer, stem, child->spec->supervisor));
-    for (guint i = 0; i < groups->len; i++)
-        g_ptr_array_add(sets, missed_of(pacer, groups->pdata[i], NULL));
-    for (guint i = 0; i < sets->len; i++) {
-        const struct missed *missed = sets->pdata[i];
-        if (missed->count >= pacer->deployment->head->update->max_parallel)
-            return block(pacer, step, missed->name, UNTIL_READY);
-    }
-    for (guint i = 0; i < sets->len; i++)
-        add_missed(sets->pdata[i], child->name);
-    return PACER_GO;
-}
-
-/* ---------------------------------------------------------------- surge replicas */
+/* ----------------------------------------------------------- surge replicas */
 
 bool step_needs_surge(const struct step *step, const struct child_record *child)
 {
-    if (step->rule == 0 || !step->deployment->rules[step->rule - 1]->start_first ||
-        step->surge != SURGE_NONE || step->target == NULL || !child_serves(child))
+    const struct change *change = step->change;
+    if (change->rule == NULL || !change->rule->start_first || step->surge != SURGE_NONE ||
+        step_target(step) == NULL || !child_serves(child) ||
+        (step->action == STEP_ACTION(NONE) && child->prefetch == NULL))
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
-    message_autofree Brood__ChildSpec *target = spec_unpack(step->target);
-    return spec_needs_restart(now, target) && surge_obstacle(target) == NULL;
+    message_autofree Brood__ChildSpec *target = spec_unpack(change->target);
+    return (step->action == STEP_ACTION(RESTART) || spec_needs_restart(now, target)) &&
+           surge_obstacle(step->name, target) == NULL;
 }
 
 static enum pacer_decision check_surge(struct pacer *pacer, const struct step *step,
@@ -196,37 +194,136 @@ static enum pacer_decision check_surge(struct pacer *pacer, const struct step *s
     return taken && step_needs_surge(step, child) ? block(pacer, step, name, UNTIL_GONE) : PACER_GO;
 }
 
+/* ----------------------------------------------------------------- canaries */
+
+static bool is_on_trial(const struct pacer *pacer, const struct step *step)
+{
+    const Brood__Deployment *head = pacer->deployment->head;
+    if (head->update->canary == 0 || head->promoted || head->rolling_back ||
+        head->kind != DEPLOYMENT_KIND(APPLY) || step_service(step) == NULL ||
+        step->action == STEP_ACTION(DELETE))
+        return false;
+    const struct child_record *child = state_child(pacer->state, step->name);
+    return child == NULL || child->desired == BROOD__DESIRED__DESIRED_RUNNING;
+}
+
+static bool awaits_promotion(const struct pacer *pacer, const struct step *step)
+{
+    const struct tally *tally = tally_of(pacer, step->change);
+    return step->action != STEP_ACTION(NONE) && step->surge == SURGE_NONE && tally->disrupts &&
+           tally->canaries >= pacer->deployment->head->update->canary && is_on_trial(pacer, step);
+}
+
 /* ---------------------------------------------------------------- all of it */
+
+static void count_step(struct pacer *pacer, const struct step *step)
+{
+    struct tally *tally = tally_of(pacer, step->change);
+    if (g_hash_table_contains(pacer->stranded, step)) return;
+    bool waits = step->state == STEP(WAITING);
+    bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
+    bool keeps_turn = waits && step->surge != SURGE_NONE && !is_held(pacer, step);
+    bool replaces = step->action == STEP_ACTION(CREATE) || step->action == STEP_ACTION(UPDATE);
+    pacer->busy += step->disrupts && (begun || keeps_turn);
+    pacer->moving = pacer->moving || begun;
+    pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
+    pacer->failed = pacer->failed || step->state == STEP(FAILED);
+    tally->replacing += replaces && (waits || begun);
+    tally->has_failed = tally->has_failed || (replaces && step->state == STEP(FAILED));
+    tally->disrupts = tally->disrupts || step->disrupts;
+    tally->canaries += (!waits || step->surge != SURGE_NONE) && is_on_trial(pacer, step);
+}
+
+void pacer_open(struct pacer *pacer, const struct state *state, const struct deployment *deployment)
+{
+    *pacer = (struct pacer){.state = state,
+                            .deployment = deployment,
+                            .tallies = g_new0(struct tally, deployment->change_count),
+                            .stranded = g_hash_table_new(NULL, NULL)};
+    budget_open(&pacer->budget, state, judge_absence, pacer);
+    for (size_t i = 0; deployment->gradual && i < deployment->change_count; i++)
+        find_stranded(pacer, &deployment->changes[i]);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        count_step(pacer, &deployment->steps[i]);
+}
+
+void pacer_close(struct pacer *pacer)
+{
+    budget_close(&pacer->budget);
+    g_hash_table_unref(pacer->stranded);
+    g_free(pacer->tallies);
+    g_free(pacer->reason);
+}
+
+static enum pacer_decision check_budget(struct pacer *pacer, const struct step *step,
+                                        const struct child_record *child, uint32_t max_unavailable)
+{
+    if (max_unavailable > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN &&
+        !is_on_lost_node(pacer->state, child))
+        return block(pacer, step, child->node, UNTIL_HEARD); /* it may be serving */
+    const char *awaited = budget_take(&pacer->budget, child, max_unavailable);
+    return awaited == NULL ? PACER_GO : block(pacer, step, awaited, UNTIL_READY);
+}
 
 enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child)
 {
-    uint32_t max_parallel = pacer->deployment->head->update->max_parallel;
-    if (max_parallel > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) /* it may be serving */
-        return block(pacer, step, child->node, UNTIL_HEARD);
-    if (!child_serves(child)) return PACER_GO;
-    enum pacer_decision decision = check_surge(pacer, step, child);
-    return decision == PACER_GO && max_parallel > 0 ? check_peers(pacer, step, child) : decision;
+    enum pacer_decision decision = child_serves(child) ? check_surge(pacer, step, child) : PACER_GO;
+    return decision == PACER_GO
+               ? check_budget(pacer, step, child, pacer->deployment->head->update->max_parallel)
+               : decision;
+}
+
+/* What is pruned goes last, when all that replaces it works. A surplus replica waits only for its
+ * own service, even in an apply without `update`. */
+static enum pacer_decision may_delete(struct pacer *pacer, const struct step *step,
+                                      const struct child_record *child)
+{
+    const struct deployment *deployment = pacer->deployment;
+    if (step->change->target == NULL) {
+        if (!deployment->gradual) return PACER_GO;
+        return pacer->failed ? PACER_NEVER : pacer->open > 0 ? PACER_WAIT : PACER_GO;
+    }
+    if (!child_serves(child) && (child == NULL || child->state != BROOD__CHILD_STATE__UNKNOWN))
+        return PACER_GO;
+    const struct tally *tally = tally_of(pacer, step->change);
+    if (tally->has_failed) return PACER_NEVER;
+    if (tally->replacing > 0) return PACER_WAIT;
+    return check_budget(pacer, step, child,
+                        deployment->gradual ? deployment->head->update->max_parallel : 1);
+}
+
+static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
+                                   const struct child_record *child)
+{
+    const Brood__Deployment *head = pacer->deployment->head;
+    bool needs_turn = step->disrupts && step->surge == SURGE_NONE;
+    bool full = head->update->max_parallel > 0 && pacer->busy >= head->update->max_parallel;
+    bool repairs = deployment_is_rollback(pacer->deployment) && !child_is_up(child);
+    if (needs_turn && full && !repairs) return PACER_WAIT;
+    const struct order_decision *order = order_of(pacer, step->change);
+    if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
+    if (order->decision != PACER_GO) return order->decision;
+    if (awaits_promotion(pacer, step)) {
+        pacer->needs_promotion = true;
+        return PACER_WAIT;
+    }
+    bool stops = step->disrupts && child != NULL &&
+                 (step->action == STEP_ACTION(RESTART) ||
+                  !spec_equal(child_assigned_spec(child), step->change->target));
+    if (stops && pacer_may_stop(pacer, step, child) != PACER_GO) return PACER_WAIT;
+    pacer->busy += needs_turn;
+    tally_of(pacer, step->change)->canaries +=
+        step->surge == SURGE_NONE && is_on_trial(pacer, step);
+    return PACER_GO;
 }
 
 enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step)
 {
-    const Brood__Deployment *head = pacer->deployment->head;
-    if (step->target == NULL) { /* last, when what replaces it works */
-        if (!pacer->deployment->gradual) return PACER_GO;
-        return pacer->failed ? PACER_NEVER : pacer->open > 0 ? PACER_WAIT : PACER_GO;
-    }
-    bool needs_turn = step->disrupts && step->surge == SURGE_NONE;
-    bool full = head->update->max_parallel > 0 && pacer->busy >= head->update->max_parallel;
     const struct child_record *child = state_child(pacer->state, step->name);
-    bool repairs = head->rolling_back && !child_is_up(child);
-    if (needs_turn && full && !repairs) return PACER_WAIT;
-    if (child != NULL && child->removing) return block(pacer, step, child->name, UNTIL_GONE);
-    enum pacer_decision decision = check_predecessors(pacer, step);
-    if (decision == PACER_GO && step->disrupts && child != NULL &&
-        !spec_equal(child_assigned_spec(child), step->target))
-        decision = pacer_may_stop(pacer, step, child);
-    pacer->busy += decision == PACER_GO && needs_turn;
+    enum pacer_decision decision = step->action == STEP_ACTION(DELETE)
+                                       ? may_delete(pacer, step, child)
+                                       : may_put(pacer, step, child);
     pacer->moving = pacer->moving || decision == PACER_GO;
     return decision;
 }

@@ -5,6 +5,7 @@
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
+#include <stdlib.h>
 #include <string.h>
 
 struct kept_name {
@@ -24,6 +25,7 @@ struct snapshot {
     Brood__SnapshotEra era;                 /* only after a recovery */
     GPtrArray *strays;                      /* Brood__Stray *, of the era */
     struct name_set *children;
+    GPtrArray *services; /* sorted by name */
     GPtrArray *deployments;
     GPtrArray *servers, *supervisors, *tokens, *events;
     GPtrArray *blobs; /* Brood__Blob * */
@@ -38,6 +40,12 @@ struct snapshot {
 static bool keep_supervisor(const struct supervisor_record *supervisor, void *data)
 {
     g_ptr_array_add(((struct snapshot *)data)->supervisors, supervisor_ref(supervisor));
+    return true;
+}
+
+static bool keep_service(const struct service_record *service, void *data)
+{
+    g_ptr_array_add(data, service_ref(service));
     return true;
 }
 
@@ -168,6 +176,8 @@ struct snapshot *snapshot_take(const struct state *state)
     snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
     snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
     snapshot->children = name_set_copy(state->children);
+    snapshot->services = g_ptr_array_new_with_free_func((GDestroyNotify)service_unref);
+    state_each_service(state, NULL, keep_service, snapshot->services);
     snapshot->deployments = g_ptr_array_new_with_free_func((GDestroyNotify)deployment_unref);
     state_each_deployment(state, UINT64_MAX, keep_deployment, snapshot->deployments);
     snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
@@ -207,11 +217,17 @@ static bool has_plain_secrets(const struct spec *spec)
     return spec != NULL && spec->has_plain_secrets;
 }
 
+static bool has_had_plain_secrets(const struct generation *newest)
+{
+    const struct history *history = newest->lineage.history;
+    return has_plain_secrets(newest->spec) || (history != NULL && history->has_plain_secrets);
+}
+
 static bool find_plain_secret(const struct child_record *child, void *data)
 {
     bool *found = data;
-    const struct history *history = child->lineage.history;
-    *found = has_plain_secrets(child->spec) || (history != NULL && history->has_plain_secrets) ||
+    struct generation newest = child_generation(child);
+    *found = has_had_plain_secrets(&newest) ||
              (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing));
     return !*found;
 }
@@ -220,11 +236,15 @@ bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
 {
     bool found = false;
     child_map_each(snapshot->children, NULL, find_plain_secret, &found);
+    for (guint i = 0; !found && i < snapshot->services->len; i++) {
+        struct generation newest = service_generation(snapshot->services->pdata[i]);
+        found = has_had_plain_secrets(&newest);
+    }
     for (guint i = 0; i < snapshot->deployments->len; i++) {
         const struct deployment *deployment = snapshot->deployments->pdata[i];
-        for (size_t k = 0; !found && k < deployment->step_count; k++)
-            found = has_plain_secrets(deployment->steps[k].target) ||
-                    has_plain_secrets(deployment->steps[k].before);
+        for (size_t k = 0; !found && k < deployment->change_count; k++)
+            found = has_plain_secrets(deployment->changes[k].target) ||
+                    has_plain_secrets(deployment->changes[k].before);
     }
     return found;
 }
@@ -242,6 +262,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_array_unref(snapshot->names);
     g_ptr_array_unref(snapshot->supervisors);
     name_set_free(snapshot->children);
+    g_ptr_array_unref(snapshot->services);
     g_ptr_array_unref(snapshot->deployments);
     g_ptr_array_unref(snapshot->events);
     g_ptr_array_unref(snapshot->idempotency);
@@ -357,8 +378,7 @@ static Brood__SnapshotPrefetch *fill_prefetch(const struct prefetch *prefetch,
 
 static void fill_child(const struct child_record *child, Brood__SnapshotChild *message)
 {
-    message->spec.data = (uint8_t *)child->spec->packed;
-    message->spec.len = child->spec->size;
+    message->name = child->name;
     MESSAGE_SET(message, generation, child->generation);
     MESSAGE_SET(message, desired, child->desired);
     MESSAGE_SET(message, removing, child->removing);
@@ -390,7 +410,9 @@ static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
     brood__snapshot_lineage__init(message);
     if (lineage->at_ms != 0) MESSAGE_SET(message, at_ms, lineage->at_ms);
     if (lineage->deployment != 0) MESSAGE_SET(message, deployment, lineage->deployment);
-    if (lineage->unproven != 0) MESSAGE_SET(message, unproven, lineage->unproven);
+    if (lineage->ran_well) MESSAGE_SET(message, ran_well, true);
+    if (lineage->returns_to != 0) MESSAGE_SET(message, returns_to, lineage->returns_to);
+    if (lineage->revision != 0) MESSAGE_SET(message, revision, lineage->revision);
     if (lineage->history != NULL) {
         ProtobufCBinaryData bytes = {lineage->history->size, lineage->history->packed};
         MESSAGE_SET(message, history, bytes);
@@ -398,7 +420,37 @@ static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
     return brood__snapshot_lineage__get_packed_size(message) > 0 ? message : NULL;
 }
 
-static void append_child(GByteArray *bytes, const struct child_record *child)
+static void append_service(GByteArray *bytes, const struct service_record *service)
+{
+    Brood__SnapshotLineage lineage;
+    Brood__SnapshotService message = BROOD__SNAPSHOT_SERVICE__INIT;
+    message.spec = (ProtobufCBinaryData){service->spec->size, service->spec->packed};
+    message.revision = service->revision;
+    message.count = service->count;
+    message.update = service->update;
+    message.start_first = service->start_first;
+    message.stopped = service->stopped;
+    message.lineage = fill_lineage(&service->lineage, &lineage);
+    message.create_index = service->create_index;
+    message.modify_index = service->modify_index;
+    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_SERVICE, &message);
+}
+
+static int compare_to_service(const void *name, const void *service)
+{
+    return strcmp(name, (*(const struct service_record *const *)service)->name);
+}
+
+static bool is_current_template(const GPtrArray *services, const struct spec *spec)
+{
+    if (spec->service == NULL || services->len == 0) return false;
+    const struct service_record **service =
+        bsearch(spec->service, services->pdata, services->len, sizeof *service, compare_to_service);
+    return service != NULL && spec_equal((*service)->spec, spec);
+}
+
+static void append_child(GByteArray *bytes, const struct child_record *child,
+                         const GPtrArray *services)
 {
     Brood__SnapshotPrefetch prefetch;
     Brood__SnapshotLineage lineage;
@@ -417,6 +469,10 @@ static void append_child(GByteArray *bytes, const struct child_record *child)
     status.n_ports = child->port_count;
     fill_status(child, &status, &last_exit);
     fill_child(child, &message);
+    if (is_current_template(services, child->spec)) message.service = child->spec->service;
+    else
+        MESSAGE_SET(&message, spec,
+                    ((ProtobufCBinaryData){child->spec->size, child->spec->packed}));
     message.prefetch = fill_prefetch(child->prefetch, &prefetch);
     message.lineage = fill_lineage(&child->lineage, &lineage);
     message.status = &status;
@@ -443,6 +499,7 @@ enum part {
     PART_SUPERVISORS,
     PART_TOKENS,
     PART_NODES,
+    PART_SERVICES,
     PART_CHILDREN,
     PART_DEPLOYMENTS,
     PART_NAMES,
@@ -460,6 +517,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
     case PART_SUPERVISORS: return snapshot->supervisors->len;
     case PART_TOKENS: return snapshot->tokens->len;
     case PART_NODES: return snapshot->nodes->len;
+    case PART_SERVICES: return snapshot->services->len;
     case PART_CHILDREN: return name_set_count(snapshot->children);
     case PART_DEPLOYMENTS: return snapshot->deployments->len;
     case PART_NAMES: return snapshot->names->len;
@@ -499,12 +557,13 @@ struct run {
     struct snapshot_place *place;
     GByteArray *bytes;
     size_t enough;
+    const GPtrArray *services;
 };
 
 static bool visit_child(const struct child_record *child, void *data)
 {
     struct run *run = data;
-    append_child(run->bytes, child);
+    append_child(run->bytes, child, run->services);
     run->place->child = child->name;
     run->place->record += 1;
     return run->bytes->len < run->enough;
@@ -528,6 +587,7 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
     case PART_NODES:
         append_node(run->bytes, &g_array_index(snapshot->nodes, struct kept_node, at));
         break;
+    case PART_SERVICES: append_service(run->bytes, snapshot->services->pdata[at]); break;
     case PART_CHILDREN:
         child_map_each(snapshot->children, run->place->child, visit_child, run);
         return; /* it has counted them */
@@ -551,7 +611,7 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
                     GByteArray *bytes, size_t enough)
 {
-    struct run run = {.place = place, .bytes = bytes, .enough = enough};
+    struct run run = {place, bytes, enough, snapshot->services};
     while (place->part < PARTS) {
         if (place->record == part_count(snapshot, place->part)) {
             place->part += 1;

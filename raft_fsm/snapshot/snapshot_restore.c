@@ -2,11 +2,11 @@
 #include "base/error.h"
 #include "base/little_endian.h"
 #include "base/message.h"
-#include "model/arena.h"
 #include "model/spec/artifact.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/format.h"
+#include "raft_fsm/services/services_internal.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
@@ -128,8 +128,39 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
 static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineage *message)
 {
     if (message == NULL) return;
-    *lineage = (struct lineage){history_new(message->history.data, message->history.len),
-                                message->at_ms, message->deployment, message->unproven};
+    *lineage = (struct lineage){.history = history_new(message->history.data, message->history.len),
+                                .at_ms = message->at_ms,
+                                .deployment = message->deployment,
+                                .returns_to = message->returns_to,
+                                .revision = message->revision & G_MAXINT32,
+                                .ran_well = message->ran_well};
+}
+
+/* Blobs come first in a snapshot. */
+static void find_blobs(const struct state *state, struct generation newest)
+{
+    if (state_next_blob(state, NULL) != NULL) history_find_blobs(&newest);
+}
+
+static const char *restore_service(struct state *state, Brood__SnapshotService *message)
+{
+    struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
+    if (spec == NULL || spec->service == NULL || !count_is_valid(message->count)) {
+        spec_unref(spec);
+        return "a service cannot be read";
+    }
+    struct service_record *service = service_record_new(spec);
+    service->revision = message->revision;
+    service->count = message->count;
+    service->update = g_steal_pointer(&message->update);
+    service->start_first = message->start_first;
+    service->stopped = message->stopped;
+    restore_lineage(&service->lineage, message->lineage);
+    service->create_index = message->create_index;
+    service->modify_index = message->modify_index;
+    find_blobs(state, service_generation(service));
+    state_load_service(state, service);
+    return NULL;
 }
 
 static void restore_fields(struct child_record *child, Brood__SnapshotChild *message)
@@ -172,20 +203,20 @@ static const char *restore_prefetch(struct child_record *child,
     return NULL;
 }
 
+/* A new reference, or NULL. */
+static struct spec *restore_spec(const struct state *state, const Brood__SnapshotChild *message)
+{
+    if (message->service == NULL) return spec_from_packed(message->spec.data, message->spec.len);
+    const struct service_record *service = state_service(state, message->service);
+    return service != NULL ? spec_ref(service->spec) : NULL;
+}
+
 static const char *restore_child(struct state *state, Brood__SnapshotChild *message)
 {
-    struct spec *spec = spec_from_packed(message->spec.data, message->spec.len);
+    if (message->name == NULL) return "a child has no name";
+    struct spec *spec = restore_spec(state, message);
     if (spec == NULL) return "a child's spec cannot be read";
-    struct arena arena;
-    arena_begin(&arena);
-    const Brood__ChildSpec *unpacked = spec_unpack_in(spec, &arena.allocator);
-    struct child_record *child =
-        unpacked->name != NULL ? child_record_new(unpacked->name, spec) : NULL;
-    arena_end(&arena);
-    if (child == NULL) {
-        spec_unref(spec);
-        return "a child has no name";
-    }
+    struct child_record *child = child_record_new(message->name, spec);
     restore_fields(child, message);
     const char *fault = restore_prefetch(child, message->prefetch);
     if (fault == NULL) fault = child_check_invariants(child);
@@ -199,7 +230,7 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
         child_unref(child);
         return fault;
     }
-    if (state_next_blob(state, NULL) != NULL) history_find_blobs(child); /* blobs come first */
+    find_blobs(state, child_generation(child));
     state_load_child(state, child);
     return NULL;
 }
@@ -249,6 +280,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
         return restore_supervisor(state, record->supervisor);
     case BROOD__SNAPSHOT_RECORD__KIND_TOKEN: return state_restore_token(state, record->token);
     case BROOD__SNAPSHOT_RECORD__KIND_NODE: return restore_node(state, record->node);
+    case BROOD__SNAPSHOT_RECORD__KIND_SERVICE: return restore_service(state, record->service);
     case BROOD__SNAPSHOT_RECORD__KIND_CHILD: return restore_child(state, record->child);
     case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
         return deployment_restore(state, record->deployment);

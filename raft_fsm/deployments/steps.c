@@ -1,0 +1,347 @@
+/* steps.c — derives the steps of a change by comparing the children that it calls for with those
+ * that exist. A rollback or an amendment derives them again, so it covers whatever has happened. */
+#include "base/message.h"
+#include "model/spec/spec_diff.h"
+#include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/services/services_internal.h"
+#include <string.h>
+
+struct derivation {
+    const struct state *state;
+    struct change *change;
+    GHashTable *taken;
+    bool watches;
+    bool is_proven; /* the target is the newest generation, and has run well */
+
+    /* Only if the change has had steps. */
+    GHashTable
+        *former; /* name → its step; those that are still here at the end have no successor */
+    bool retargets, reverses;
+
+    /* The last result of disrupts: replicas share their specs. */
+    const struct spec *compared;
+    bool disrupts;
+};
+
+bool spec_change_disrupts(const struct spec *from, const struct spec *to)
+{
+    if (spec_equal(from, to)) return false;
+    message_autofree Brood__ChildSpec *a = spec_unpack(from), *b = spec_unpack(to);
+    return spec_changes_life(a, b);
+}
+
+static bool disrupts(struct derivation *derivation, const struct spec *from)
+{
+    if (from != derivation->compared)
+        derivation->disrupts =
+            from != NULL && spec_change_disrupts(from, derivation->change->target);
+    derivation->compared = from;
+    return derivation->disrupts;
+}
+
+/* Applying a broken release again must not succeed. But a rollout is not failed by a child that it
+ * leaves alone and that once worked. */
+static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
+{
+    const struct deployment *deployment = derivation->change->deployment;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    if (child->state == BROOD__CHILD_STATE__COMPLETED)
+        return !derivation->is_proven && child_has_quit(derivation->state, child);
+    bool is_on_trial = !derivation->is_proven && deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&
+                       !deployment->head->rolling_back;
+    return is_on_trial || (derivation->watches && !child_is_up(child));
+}
+
+/* Sets `action`, `disrupts` and `trusted` for a child that should exist. False: it needs no step.
+ */
+static bool choose_action(struct derivation *derivation, const struct child_record *child,
+                          struct step *step)
+{
+    const struct change *change = derivation->change;
+    const struct deployment *deployment = change->deployment;
+    if (child == NULL) {
+        step->action = STEP_ACTION(CREATE);
+        return true;
+    }
+    if (deployment->head->kind == DEPLOYMENT_KIND(RESTART)) {
+        step->action = STEP_ACTION(RESTART);
+        step->disrupts = true;
+        return child->desired == BROOD__DESIRED__DESIRED_RUNNING;
+    }
+    if (deployment_is_rollback(deployment) && child->state == BROOD__CHILD_STATE__COMPLETED &&
+        !child_has_quit(derivation->state, child))
+        return false;
+    if (!spec_equal(child->spec, change->target) &&
+        deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
+        step->action = STEP_ACTION(UPDATE);
+        step->disrupts = child->prefetch != NULL || disrupts(derivation, child->spec);
+        step->trusted = !step->disrupts && child_ran_well(derivation->state, child);
+        return true;
+    }
+    /* If it was being replaced when its deployment was superseded, it keeps its turn. */
+    step->action = STEP_ACTION(NONE);
+    step->disrupts = disrupts(derivation, change->before);
+    return child->prefetch != NULL || needs_watching(derivation, child);
+}
+
+/* An apply without `update` changes a child that is no replica itself, before the first step. */
+static bool begins_at_once(const struct change *change, const struct step *step)
+{
+    const struct deployment *deployment = change->deployment;
+    if (deployment->gradual || deployment_is_rollback(deployment)) return false;
+    return step->action == STEP_ACTION(NONE) ||
+           (strcmp(step->name, change->name) == 0 &&
+            (step->action != STEP_ACTION(DELETE) || change->target == NULL));
+}
+
+static const struct step *take_former(struct derivation *derivation, const char *name)
+{
+    const struct step *former = NULL;
+    if (derivation->former != NULL)
+        g_hash_table_steal_extended(derivation->former, name, NULL, (void **)&former);
+    return former;
+}
+
+static void append(struct derivation *derivation, const struct step *step)
+{
+    if (g_hash_table_contains(derivation->taken, step->name)) return;
+    struct step *added = change_add_step(derivation->change, step);
+    added->touched = true;
+    g_hash_table_add(derivation->taken, added->name);
+}
+
+static void append_skipped(struct derivation *derivation, const struct step *former)
+{
+    struct step step = *former;
+    step.state = STEP(SKIPPED);
+    step.surge = SURGE_NONE;
+    append(derivation, &step);
+}
+
+/* While a child is being replaced, its surge replica may be all that serves. */
+static void append_new(struct derivation *derivation, struct step *step, const struct step *former)
+{
+    step->state = begins_at_once(derivation->change, step) ? STEP(STARTING) : STEP(WAITING);
+    step->since_index = derivation->state->revision;
+    if (former != NULL) step->failures = former->failures;
+    if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
+        g_autofree char *name = step_surge_name(former);
+        if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;
+    }
+    append(derivation, step);
+}
+
+/* Is the name somebody else's, now or as soon as another deployment gets to it? */
+static bool is_foreign(const struct derivation *derivation, const char *name,
+                       const struct child_record *child)
+{
+    const struct change *change = derivation->change;
+    if (child != NULL && child->rare->surge) return true;
+    if (child != NULL && child->spec->service != NULL)
+        return g_strcmp0(child->spec->service, change->target->service) != 0;
+    if (change->adopts || change->target->service == NULL) return false;
+    const struct step *step = child == NULL ? state_step(derivation->state, name) : NULL;
+    return child != NULL || (step != NULL && strcmp(step->change->name, change->name) != 0);
+}
+
+static void derive_wanted(struct derivation *derivation, char *name)
+{
+    const struct child_record *child = state_child(derivation->state, name);
+    if (child != NULL && child->removing) child = NULL;
+    if (is_foreign(derivation, name, child)) return;
+    const struct step *former = take_former(derivation, name);
+    bool leads_there = former != NULL && !derivation->retargets &&
+                       former->action != STEP_ACTION(DELETE) &&
+                       (child != NULL || former->state == STEP(WAITING));
+    struct step step = {.name = name};
+    if (leads_there && !derivation->reverses) {
+        append(derivation, former);
+    } else if (leads_there && former->state == STEP(FAILED)) {
+        derivation->change->has_no_fallback = true;
+        append_skipped(derivation, former);
+    } else if (choose_action(derivation, child, &step)) {
+        append_new(derivation, &step, former);
+    } else if (former != NULL && derivation->reverses) {
+        append_skipped(derivation, former);
+    }
+}
+
+static void derive_unwanted(struct derivation *derivation, const struct child_record *child)
+{
+    const struct step *former = take_former(derivation, child->name);
+    if (former != NULL && former->action == STEP_ACTION(DELETE) && !derivation->reverses)
+        append(derivation, former);
+    else
+        append_new(derivation, &(struct step){.name = child->name, .action = STEP_ACTION(DELETE)},
+                   former);
+}
+
+static GPtrArray *wanted_names(const struct state *state, const struct change *change)
+{
+    if (change->target != NULL && change->target->service != NULL)
+        return replicas_wanted(state, change->target, change->count);
+    GPtrArray *names = g_ptr_array_new();
+    if (change->target != NULL) g_ptr_array_add(names, change->name);
+    return names;
+}
+
+static bool is_wanted(const struct change *change, GHashTable *per_node,
+                      const struct child_record *child)
+{
+    if (change->target == NULL || g_strcmp0(change->target->service, child->spec->service) != 0)
+        return false;
+    if (change->target->service == NULL) return true;
+    if (per_node != NULL) return g_hash_table_contains(per_node, child->name);
+    int64_t index = replica_index(change->name, child->name);
+    return index >= 0 && index < change->count;
+}
+
+static void derive(struct derivation *derivation)
+{
+    const struct state *state = derivation->state;
+    struct change *change = derivation->change;
+    struct workload workload;
+    derivation->is_proven =
+        change->target != NULL && state_workload(state, change->name, &workload) &&
+        spec_equal(workload.newest.spec, change->target) && workload_ran_well(state, &workload);
+    g_autoptr(GPtrArray) wanted = wanted_names(state, change);
+    g_autoptr(GHashTable) per_node =
+        change->count == COUNT_PER_NODE ? g_hash_table_new(g_str_hash, g_str_equal) : NULL;
+    for (guint i = 0; i < wanted->len; i++) {
+        derive_wanted(derivation, wanted->pdata[i]);
+        if (per_node != NULL) g_hash_table_add(per_node, wanted->pdata[i]);
+    }
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    for (guint i = children->len; i-- > 0;)
+        if (!is_wanted(change, per_node, children->pdata[i]))
+            derive_unwanted(derivation, children->pdata[i]);
+}
+
+void change_derive_steps(const struct state *state, struct change *change, bool watches,
+                         GHashTable *taken)
+{
+    derive(&(struct derivation){state, change, taken, watches, .former = NULL});
+}
+
+/* -------------------------------------------------------------- deriving again */
+
+/* The steps of a detached deployment, which are being replaced. */
+struct replacement {
+    struct state *state;
+    struct deployment *deployment;
+    struct step *steps;
+    size_t step_count;
+    GHashTable *taken;
+};
+
+static void replacement_begin(struct replacement *replacement, struct state *state,
+                              struct deployment *deployment)
+{
+    deployment_detach(state, deployment);
+    *replacement =
+        (struct replacement){state, deployment, deployment->steps, deployment->step_count,
+                             g_hash_table_new(g_str_hash, g_str_equal)};
+    deployment->steps = NULL;
+    deployment->step_count = 0;
+}
+
+/* Returns the steps that the change had, and leaves it without any. */
+static const struct step *take_steps(const struct replacement *replacement, struct change *change,
+                                     size_t *count)
+{
+    *count = change->step_count;
+    change->step_count = 0;
+    return *count > 0 ? &replacement->steps[change->first_step] : NULL;
+}
+
+static void keep_steps(struct replacement *replacement, struct change *change, bool skips)
+{
+    struct derivation derivation = {replacement->state, change, replacement->taken, .former = NULL};
+    size_t count;
+    const struct step *steps = take_steps(replacement, change, &count);
+    for (size_t i = 0; i < count; i++)
+        if (skips) append_skipped(&derivation, &steps[i]);
+        else append(&derivation, &steps[i]);
+}
+
+static void replace_steps(struct replacement *replacement, struct change *change,
+                          const struct spec *target, bool reverses)
+{
+    g_autoptr(GHashTable) former = g_hash_table_new(g_str_hash, g_str_equal);
+    struct derivation derivation = {replacement->state, change,
+                                    replacement->taken, true,
+                                    .former = former,   .reverses = reverses};
+    struct spec *previous = change->target;
+    derivation.retargets = target == NULL || previous == NULL || !spec_equal(target, previous);
+    change->target = target != NULL ? spec_ref(derivation.retargets ? target : previous) : NULL;
+    spec_unref(previous);
+    size_t count;
+    const struct step *steps = take_steps(replacement, change, &count);
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(former, steps[i].name, (void *)&steps[i]);
+    derive(&derivation);
+    for (size_t i = 0; i < count; i++) {
+        if (!g_hash_table_contains(former, steps[i].name)) continue;
+        if (reverses) append_skipped(&derivation, &steps[i]);
+        else if (steps[i].action == STEP_ACTION(DELETE)) append(&derivation, &steps[i]);
+    }
+}
+
+/* Also removes the surge replicas that no step has taken over. */
+static void replacement_end(struct replacement *replacement)
+{
+    struct state *state = replacement->state;
+    deployment_attach(state, replacement->deployment);
+    deployment_edit(state, replacement->deployment)->changed = true;
+    for (size_t i = 0; i < replacement->step_count; i++) {
+        if (replacement->steps[i].surge == SURGE_NONE) continue;
+        g_autofree char *name = step_surge_name(&replacement->steps[i]);
+        if (state_step(state, name) == NULL && state_child(state, name) != NULL)
+            child_remove(state, state_child(state, name));
+    }
+    g_hash_table_unref(replacement->taken);
+    g_free(replacement->steps);
+}
+
+void change_amend(struct state *state, struct change *change, const struct spec *target,
+                  int32_t count)
+{
+    struct deployment *deployment = change->deployment;
+    struct replacement replacement;
+    replacement_begin(&replacement, state, deployment);
+    change->count = count;
+    for (struct change *at = deployment->changes;
+         at < deployment->changes + deployment->change_count; at++)
+        if (at == change) replace_steps(&replacement, change, target, false);
+        else keep_steps(&replacement, at, false);
+    replacement_end(&replacement);
+    change_put_service(state, change);
+}
+
+static void reverse_change(struct replacement *replacement, struct change *change)
+{
+    struct spec *target =
+        change->before != NULL
+            ? workload_return_spec(replacement->state, change->name, change->target, change->before,
+                                   change->revision_before)
+            : NULL;
+    change->count = change->count_before;
+    change->returns_to = change->revision_before;
+    change->adopts = false;
+    replace_steps(replacement, change, target, true);
+    spec_unref(target);
+}
+
+void deployment_reverse(struct state *state, struct deployment *deployment)
+{
+    struct replacement replacement;
+    replacement_begin(&replacement, state, deployment);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        struct change *change = &deployment->changes[i];
+        if (change_is_job(change)) keep_steps(&replacement, change, true);
+        else reverse_change(&replacement, change);
+    }
+    replacement_end(&replacement);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        change_put_service(state, &deployment->changes[i]);
+}

@@ -1,0 +1,141 @@
+#include "raft_fsm/deployments/workload.h"
+#include "base/message.h"
+#include "model/auth/secrets.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/services/services_internal.h"
+
+#define LONG_RUN_MS 600000
+
+static bool is_own_workload(const struct child_record *child)
+{
+    return child != NULL && child->spec->service == NULL && !child->rare->surge && !child->removing;
+}
+
+bool state_workload(const struct state *state, const char *name, struct workload *workload)
+{
+    *workload = (struct workload){.service = state_service(state, name)};
+    if (workload->service != NULL) {
+        workload->newest = service_generation(workload->service);
+        return true;
+    }
+    const struct child_record *child = state_child(state, name);
+    if (!is_own_workload(child)) return false;
+    workload->child = child;
+    workload->newest = child_generation(child);
+    return true;
+}
+
+static bool collect_replica(const struct child_record *replica, void *children)
+{
+    if (!replica->rare->surge && !replica->removing) g_ptr_array_add(children, (void *)replica);
+    return true;
+}
+
+GPtrArray *workload_children(const struct state *state, const char *name)
+{
+    GPtrArray *children = g_ptr_array_new();
+    const struct child_record *child = state_child(state, name);
+    if (is_own_workload(child)) g_ptr_array_add(children, (void *)child);
+    if (state_service(state, name) != NULL)
+        state_each_replica(state, name, NULL, collect_replica, children);
+    return children;
+}
+
+/* ------------------------------------------------------------- running well */
+
+static bool has_run_long(const struct state *state, const struct child_record *child)
+{
+    return child_is_up(child) &&
+           MAX(child->started_at_ms, child->lineage.at_ms) + LONG_RUN_MS < state->at_ms;
+}
+
+bool workload_ran_well(const struct state *state, const struct workload *workload)
+{
+    if (workload->newest.lineage.ran_well) return true;
+    const char *name = workload->child != NULL ? workload->child->name : workload->service->name;
+    if (state_change(state, name) != NULL) return false;
+    if (workload->child != NULL) return has_run_long(state, workload->child);
+    g_autoptr(GPtrArray) replicas = workload_children(state, name);
+    bool any = false;
+    for (guint i = 0; i < replicas->len; i++) {
+        if (replica_is_outdated(workload->service, replicas->pdata[i])) return false;
+        any = any || has_run_long(state, replicas->pdata[i]);
+    }
+    return any;
+}
+
+bool child_ran_well(const struct state *state, const struct child_record *child)
+{
+    const struct service_record *service = state_service_of(state, child);
+    if (service == NULL) return child->lineage.ran_well;
+    return service->lineage.ran_well && spec_equal(child->spec, service->spec);
+}
+
+/* It is no change of the object, so modify_index stays. */
+void workload_record_good_run(struct state *state, const char *name, const struct spec *spec)
+{
+    const struct service_record *service = state_service(state, name);
+    const struct child_record *child = state_child(state, name);
+    if (service != NULL && !service->lineage.ran_well && spec_equal(service->spec, spec)) {
+        struct service_record *next = service_copy(service);
+        next->lineage.ran_well = true;
+        state_load_service(state, next);
+    } else if (is_own_workload(child) && !child->lineage.ran_well &&
+               spec_equal(child->spec, spec)) {
+        struct child_record *next = child_copy(child);
+        next->lineage.ran_well = true;
+        state_load_child(state, next);
+    }
+}
+
+void workloads_note_child(struct state *state, const struct child_record *old,
+                          struct child_record *next)
+{
+    if (old == NULL || old->lineage.ran_well || !has_run_long(state, old)) return;
+    const char *name = old->spec->service != NULL ? old->spec->service : old->name;
+    struct workload workload;
+    if (!state_workload(state, name, &workload) || !workload_ran_well(state, &workload)) return;
+    if (workload.service != NULL) workload_record_good_run(state, name, old->spec);
+    else if (next->generation == old->generation) next->lineage.ran_well = true;
+}
+
+/* ------------------------------------------------------------------ secrets */
+
+bool spec_is_same_release(const struct spec *a, const struct spec *b)
+{
+    if (a == NULL || b == NULL) return a == b;
+    if (spec_equal(a, b)) return true;
+    if (!a->has_secrets && !b->has_secrets) return false;
+    message_autofree Brood__ChildSpec *left = spec_unpack(a), *right = spec_unpack(b);
+    Brood__ChildSpec bare_left = *left, bare_right = *right;
+    bare_left.n_secrets = bare_right.n_secrets = 0;
+    return message_equal(&bare_left.base, &bare_right.base);
+}
+
+struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *from,
+                                 const struct spec *to)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    message_autofree Brood__ChildSpec *before = spec_unpack(from), *after = spec_unpack(to);
+    secrets_follow(message, before, after);
+    return spec_new(message);
+}
+
+struct spec *workload_return_spec(const struct state *state, const char *name,
+                                  const struct spec *undone, const struct spec *spec,
+                                  uint64_t number)
+{
+    struct workload workload;
+    struct spec *result = spec_ref(spec);
+    bool undoes_secrets = spec_is_same_release(undone, spec) && !spec_equal(undone, spec);
+    if (undoes_secrets || !state_workload(state, name, &workload)) return result;
+    g_autoptr(GArray) list = history_list(&workload.newest);
+    for (guint i = list->len - 1; i > 0; i--) {
+        const struct generation *from = &g_array_index(list, struct generation, i), *to = from - 1;
+        if (to->number <= number || !spec_is_same_release(from->spec, to->spec)) continue;
+        struct spec *next = spec_follow_secrets(result, from->spec, to->spec);
+        spec_unref(result);
+        result = next;
+    }
+    return result;
+}

@@ -1,0 +1,47 @@
+/* workload.h — what services and children that are no replicas have in common: a name, a spec, and
+ * earlier specs to return to. Private to raft_fsm/. Pure.
+ *
+ * Whether a generation *ran well* is recorded in its lineage: when all of its children have passed
+ * a deployment that ended with it in place, when it is written by a PUT, or when a process of it
+ * has been seen to live for ten minutes outside of any deployment. The record is never withdrawn.
+ */
+#ifndef BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
+#define BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
+
+#include "raft_fsm/deployments/history.h"
+
+/* Borrowed until the state changes. */
+struct workload {
+    const struct service_record *service; /* one of these two is NULL */
+    const struct child_record *child;
+    struct generation newest;
+};
+/* False if there is none, or it is being removed. A service hides a child of its name. */
+bool state_workload(const struct state *state, const char *name, struct workload *workload);
+/* The child of that name and the replicas of that service, without surge replicas and those that
+ * are being removed. The array borrows them, and the caller unrefs it. */
+GPtrArray *workload_children(const struct state *state, const char *name);
+
+/* Has the newest generation run well, or is there a process that shows it now? */
+bool workload_ran_well(const struct state *state, const struct workload *workload);
+/* Is it recorded that the child's spec has run well? */
+bool child_ran_well(const struct state *state, const struct child_record *child);
+/* Records that the newest generation has run well, if `spec` is its spec. */
+void workload_record_good_run(struct state *state, const char *name, const struct spec *spec);
+/* Before a child's record is replaced: records a long run before the evidence is gone. */
+void workloads_note_child(struct state *state, const struct child_record *old,
+                          struct child_record *next);
+
+/* Are two specs the same, apart from their secrets? Either may be NULL. */
+bool spec_is_same_release(const struct spec *a, const struct spec *b);
+/* `spec` with the changes of secrets that lead from `from` to `to`. A new reference. */
+struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *from,
+                                 const struct spec *to);
+/* What a return from `undone` to `spec`, once generation `number` of `name`, should run: `spec`
+ * with the secrets that were changed on their own since. If secrets are all that the return would
+ * change, it changes them. A new reference. */
+struct spec *workload_return_spec(const struct state *state, const char *name,
+                                  const struct spec *undone, const struct spec *spec,
+                                  uint64_t number);
+
+#endif

@@ -1,0 +1,98 @@
+/* per_node.c — keeps one replica of each per-node service on every node that matches it. */
+#include "base/message.h"
+#include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/services/services_internal.h"
+#include <string.h>
+
+static bool find_unpinned(const struct child_record *child, void *found)
+{
+    *(bool *)found = child->rare->pinned_node == NULL;
+    return child->rare->pinned_node != NULL;
+}
+
+/* A replica leaves a draining node last, because the others may rely on it. One that is held on a
+ * lost node may still be running there. */
+static bool node_keeps_replica(const struct state *state, const char *service,
+                               const struct node_record *node)
+{
+    if (node == NULL) return false;
+    if (node_is_gone(node)) {
+        g_autofree char *name = replica_name_on_node(service, node->name);
+        const struct child_record *replica = state_child(state, name);
+        return replica != NULL && replica->held && !replica->removing;
+    }
+    bool has_others = false;
+    if (node->draining) state_each_assigned(state, node->name, 0, find_unpinned, &has_others);
+    return !node->draining || has_others;
+}
+
+bool per_node_wants(const struct state *state, const Brood__ChildSpec *spec,
+                    const struct node_record *node)
+{
+    return node_keeps_replica(state, spec->service, node) &&
+           node_unmet_constraint(node, spec) == NULL;
+}
+
+const char *per_node_node_of(const struct state *state, const char *service, const char *replica)
+{
+    const struct node_record *named = state_node(state, replica + strlen(service) + 1);
+    if (named != NULL) return named->name;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) { /* its name was shortened */
+        g_autofree char *name = replica_name_on_node(service, at.node->name);
+        if (strcmp(name, replica) == 0) return at.node->name;
+    }
+    return NULL;
+}
+
+void per_node_touch(struct state *state, const char *node)
+{
+    if (g_tree_nnodes(state->services->per_node) > 0)
+        g_tree_insert(state->services->touched_nodes, g_strdup(node), NULL);
+}
+
+/* The deployment creates replicas in its own order, and removes those that a new constraint
+ * excludes. But a replica whose node is gone or drained does not wait for it. */
+static void review_during_deployment(struct state *state, const struct change *found,
+                                     const struct child_record *obsolete)
+{
+    struct change *change = change_edit(state, found);
+    state->deployments->acting = change->deployment->head->create_index;
+    if (obsolete != NULL) child_remove(state, obsolete);
+    change_amend(state, change, change->target, change->count);
+    state->deployments->acting = 0;
+}
+
+static void review(struct state *state, const struct service_record *service, const char *node_name)
+{
+    const struct node_record *node = state_node(state, node_name);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    g_autofree char *name = replica_name_on_node(service->name, node_name);
+    const struct child_record *child = state_child(state, name);
+    bool exists = child != NULL && !child->removing;
+    if (exists && g_strcmp0(child->rare->pinned_node, node_name) != 0) return; /* it is taken */
+    if (exists == per_node_wants(state, spec, node)) return;
+    const struct change *change = state_change(state, service->name);
+    if (change != NULL) {
+        bool is_obsolete = exists && !node_keeps_replica(state, service->name, node);
+        review_during_deployment(state, change, is_obsolete ? child : NULL);
+    } else if (exists) {
+        child_remove(state, child);
+    } else if (state_step(state, name) == NULL &&
+               check_child_room(state, name, service->spec, &(struct fault){0})) {
+        child_create(state, name, spec_ref(service->spec),
+                     &(struct child_origin){.pinned_node = node_name, .stopped = service->stopped});
+    }
+}
+
+/* A review stores no service, so it does not change the tree that it walks. */
+void per_node_review(struct state *state)
+{
+    GTree *touched = state->services->touched_nodes;
+    while (g_tree_nnodes(touched) > 0) {
+        g_autofree char *node = g_strdup(g_tree_node_key(g_tree_node_first(touched)));
+        g_tree_remove(touched, node);
+        for (GTreeNode *at = g_tree_node_first(state->services->per_node); at != NULL;
+             at = g_tree_node_next(at))
+            review(state, g_tree_node_value(at), node);
+    }
+}

@@ -1,0 +1,355 @@
+#include "base/compare.h"
+#include "base/message.h"
+#include "model/limits.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/services/services_internal.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------ records */
+
+struct service_record *service_record_new(struct spec *spec)
+{
+    struct service_record *service = g_new0(struct service_record, 1);
+    g_atomic_ref_count_init(&service->references);
+    service->spec = spec;
+    service->name = spec->service;
+    return service;
+}
+
+struct service_record *service_copy(const struct service_record *service)
+{
+    struct service_record *copy = service_record_new(spec_ref(service->spec));
+    copy->revision = service->revision;
+    copy->lineage = service->lineage;
+    history_ref(copy->lineage.history);
+    copy->count = service->count;
+    if (service->update != NULL) copy->update = message_copy(&service->update->base);
+    copy->start_first = service->start_first;
+    copy->stopped = service->stopped;
+    copy->create_index = service->create_index;
+    copy->modify_index = service->modify_index;
+    return copy;
+}
+
+struct service_record *service_ref(const struct service_record *service)
+{
+    struct service_record *mutable = (struct service_record *)service;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void service_unref(struct service_record *service)
+{
+    if (service == NULL || !g_atomic_int_dec_and_test(&service->references)) return;
+    spec_unref(service->spec);
+    history_unref(service->lineage.history);
+    message_free(service->update);
+    g_free(service);
+}
+
+/* ---------------------------------------------------------------- the store */
+
+struct services *services_new(void)
+{
+    struct services *services = g_new0(struct services, 1);
+    services->all = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)service_unref);
+    services->per_node = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+    services->touched_nodes = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    return services;
+}
+
+void services_free(struct services *services)
+{
+    g_tree_unref(services->touched_nodes);
+    g_tree_unref(services->per_node);
+    g_tree_unref(services->all);
+    g_free(services);
+}
+
+static void announce(struct state *state, const struct service_record *service, const char *type)
+{
+    struct event event = {.topic = BROOD__EVENT__TOPIC__SERVICE,
+                          .type = type,
+                          .name = service->name,
+                          .supervisor = service->spec->supervisor,
+                          .state = -1,
+                          .previous_state = -1};
+    state_emit(state, &event);
+}
+
+void state_load_service(struct state *state, struct service_record *service)
+{
+    blobs_count_service(state->blobs, service, 1);
+    blobs_count_service(state->blobs, state_service(state, service->name), -1);
+    g_tree_remove(state->services->per_node, service->name);
+    g_tree_replace(state->services->all, (char *)service->name, service);
+    if (service->count == COUNT_PER_NODE)
+        g_tree_insert(state->services->per_node, (char *)service->name, service);
+}
+
+void state_store_service(struct state *state, struct service_record *next, const char *type)
+{
+    next->modify_index = state->revision;
+    announce(state, next, type);
+    state_load_service(state, next);
+}
+
+void state_remove_service(struct state *state, const char *name)
+{
+    const struct service_record *service = state_service(state, name);
+    state->specs_index = state->revision;
+    announce(state, service, "removed");
+    deployments_note_removal(state, name);
+    blobs_count_service(state->blobs, service, -1);
+    g_tree_remove(state->services->per_node, name);
+    g_tree_remove(state->services->all, name);
+}
+
+/* ------------------------------------------------------------------ reading */
+
+const struct service_record *state_service(const struct state *state, const char *name)
+{
+    return g_tree_lookup(state->services->all, name);
+}
+
+const struct service_record *state_service_of(const struct state *state,
+                                              const struct child_record *child)
+{
+    return child->spec->service != NULL ? state_service(state, child->spec->service) : NULL;
+}
+
+void state_each_service(const struct state *state, const char *after, service_visitor visit,
+                        void *data)
+{
+    GTreeNode *at = g_tree_upper_bound(state->services->all, after != NULL ? after : "");
+    while (at != NULL && visit(g_tree_node_value(at), data))
+        at = g_tree_node_next(at);
+}
+
+size_t state_service_count(const struct state *state)
+{
+    return (size_t)g_tree_nnodes(state->services->all);
+}
+
+struct walk {
+    const char *service, *prefix;
+    child_visitor visit;
+    void *data;
+};
+
+static bool visit_if_replica(const struct child_record *child, void *data)
+{
+    const struct walk *walk = data;
+    if (g_strcmp0(child->spec->service, walk->service) == 0) return walk->visit(child, walk->data);
+    return g_str_has_prefix(child->name, walk->prefix);
+}
+
+void state_each_replica(const struct state *state, const char *service, const char *after,
+                        child_visitor visit, void *data)
+{
+    g_autofree char *prefix = g_strconcat(service, "-", NULL);
+    struct walk walk = {service, prefix, visit, data};
+    state_each_child(state, after != NULL && strcmp(after, prefix) > 0 ? after : prefix,
+                     visit_if_replica, &walk);
+}
+
+bool child_is_replica_of(const struct child_record *child, const char *service)
+{
+    return !child->rare->surge && g_strcmp0(child->spec->service, service) == 0;
+}
+
+GPtrArray *replicas_wanted(const struct state *state, const struct spec *spec, int32_t count)
+{
+    GPtrArray *names = g_ptr_array_new_full((guint)MAX(count, 0), g_free);
+    for (int32_t i = 0; i < count; i++)
+        g_ptr_array_add(names, replica_name(spec->service, (uint32_t)i));
+    if (count != COUNT_PER_NODE) return names;
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (per_node_wants(state, message, at.node))
+            g_ptr_array_add(names, replica_name_on_node(spec->service, at.node->name));
+    return names;
+}
+
+/* `unpacked` is the service's template, if that is per node. */
+static bool is_surplus(const struct state *state, const struct service_record *service,
+                       const Brood__ChildSpec *unpacked, const struct child_record *replica)
+{
+    const char *pinned = replica->rare->pinned_node;
+    if (unpacked != NULL)
+        return pinned == NULL || !per_node_wants(state, unpacked, state_node(state, pinned));
+    return pinned != NULL || replica_index(service->name, replica->name) >= service->count;
+}
+
+static Brood__ChildSpec *unpack_if_per_node(const struct service_record *service)
+{
+    return service->count == COUNT_PER_NODE ? spec_unpack(service->spec) : NULL;
+}
+
+bool replica_is_surplus(const struct state *state, const struct service_record *service,
+                        const struct child_record *replica)
+{
+    message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
+    return is_surplus(state, service, unpacked, replica);
+}
+
+bool replica_is_outdated(const struct service_record *service, const struct child_record *replica)
+{
+    return replica->state != BROOD__CHILD_STATE__COMPLETED &&
+           !(spec_equal(replica->spec, service->spec) &&
+             spec_equal(child_assigned_spec(replica), service->spec));
+}
+
+struct census {
+    const struct state *state;
+    const struct service_record *service;
+    const Brood__ChildSpec *unpacked;
+    struct service_counts counts;
+};
+
+static bool count_replica(const struct child_record *replica, void *data)
+{
+    struct census *census = data;
+    if (replica->rare->surge || replica->removing) return true;
+    census->counts.replicas += 1;
+    census->counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
+    census->counts.outdated += replica_is_outdated(census->service, replica);
+    census->counts.surplus += is_surplus(census->state, census->service, census->unpacked, replica);
+    return true;
+}
+
+struct service_counts state_service_counts(const struct state *state,
+                                           const struct service_record *service)
+{
+    message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
+    struct census census = {state, service, unpacked, {.count = (uint32_t)MAX(service->count, 0)}};
+    for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
+        census.counts.count += per_node_wants(state, unpacked, at.node);
+    state_each_replica(state, service->name, NULL, count_replica, &census);
+    return census.counts;
+}
+
+Brood__Service *service_describe(const struct state *state, const struct service_record *service)
+{
+    struct service_counts counts = state_service_counts(state, service);
+    const struct change *change = state_change(state, service->name);
+    Brood__Service *shown = message_new(&brood__service__descriptor);
+    shown->name = g_strdup(service->name);
+    shown->spec = spec_unpack(service->spec);
+    spec_fill_defaults(shown->spec);
+    if (service->update != NULL) shown->update = message_copy(&service->update->base);
+    shown->desired = g_strdup(service->stopped ? "stopped" : "running");
+    if (change != NULL) shown->deployment = g_strdup(change->deployment->head->id);
+    MESSAGE_SET(shown, revision, service->revision);
+    MESSAGE_SET(shown, count, counts.count);
+    MESSAGE_SET(shown, per_node, service->count == COUNT_PER_NODE);
+    MESSAGE_SET(shown, start_first, service->start_first);
+    MESSAGE_SET(shown, replicas, counts.replicas);
+    MESSAGE_SET(shown, ready, counts.ready);
+    MESSAGE_SET(shown, outdated, counts.outdated);
+    MESSAGE_SET(shown, surplus, counts.surplus);
+    MESSAGE_SET(shown, mixed, change == NULL && counts.outdated + counts.surplus > 0);
+    MESSAGE_SET(shown, ran_well, service->lineage.ran_well);
+    MESSAGE_SET(shown, create_index, service->create_index);
+    MESSAGE_SET(shown, modify_index, service->modify_index);
+    return shown;
+}
+
+/* ----------------------------------------------------------------- changing */
+
+static bool collect_replica(const struct child_record *replica, void *replicas)
+{
+    if (!replica->removing) g_ptr_array_add(replicas, child_ref(replica));
+    return true;
+}
+
+/* References to those that are not being removed, surge replicas included. */
+static GPtrArray *replicas_of(const struct state *state, const char *name)
+{
+    GPtrArray *replicas = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_replica(state, name, NULL, collect_replica, replicas);
+    return replicas;
+}
+
+static bool find_replica(const struct child_record *replica, void *found)
+{
+    *(bool *)found = !replica->removing;
+    return replica->removing;
+}
+
+bool service_has_replicas(const struct state *state, const char *name)
+{
+    bool found = false;
+    state_each_replica(state, name, NULL, find_replica, &found);
+    return found;
+}
+
+bool service_has_policy(const struct service_record *service, const Brood__UpdatePolicy *update,
+                        bool start_first)
+{
+    if (service->start_first != start_first) return false;
+    if (service->update == NULL || update == NULL) return service->update == update;
+    return message_equal(&service->update->base, &update->base);
+}
+
+static void begin_revision(const struct state *state, struct service_record *next,
+                           const struct service_settings *settings)
+{
+    struct generation previous = service_generation(next);
+    struct history *history = next->revision > 0 ? history_extend(&previous, settings->spec) : NULL;
+    history_unref(next->lineage.history);
+    next->lineage = (struct lineage){
+        .history = history,
+        .at_ms = state->at_ms,
+        .deployment = settings->deployment,
+        .returns_to = settings->returns_to <= next->revision ? (uint32_t)settings->returns_to : 0};
+    next->revision += 1;
+    spec_unref(next->spec);
+    next->spec = spec_ref(settings->spec);
+    next->name = next->spec->service;
+}
+
+/* A rollback returns to a template that some replicas have never left. */
+static void renumber_replicas(struct state *state, const struct service_record *service)
+{
+    g_autoptr(GPtrArray) replicas = replicas_of(state, service->name);
+    for (guint i = 0; i < replicas->len; i++) {
+        const struct child_record *replica = replicas->pdata[i];
+        if (!spec_equal(replica->spec, service->spec)) continue;
+        struct child_record *next = child_copy(replica);
+        child_set_revision(next, service->revision);
+        state_store_child(state, next, NULL);
+    }
+}
+
+void service_put(struct state *state, const struct service_settings *settings)
+{
+    const struct service_record *old = state_service(state, settings->spec->service);
+    bool revises = old == NULL || !spec_equal(old->spec, settings->spec);
+    bool keeps_policy =
+        old != NULL && service_has_policy(old, settings->update, settings->start_first);
+    if (!revises && keeps_policy && old->count == settings->count) return;
+    struct service_record *next =
+        old != NULL ? service_copy(old) : service_record_new(spec_ref(settings->spec));
+    if (old == NULL) next->create_index = state->revision;
+    if (revises) begin_revision(state, next, settings);
+    message_free(next->update);
+    next->update = settings->update != NULL ? message_copy(&settings->update->base) : NULL;
+    next->start_first = settings->start_first;
+    next->count = settings->count;
+    state->specs_index = state->revision;
+    const char *type = old == NULL ? "created" : revises || !keeps_policy ? "updated" : "scaled";
+    state_store_service(state, next, type);
+    if (revises) renumber_replicas(state, next);
+}
+
+void service_remove(struct state *state, const char *name)
+{
+    g_autoptr(GPtrArray) replicas = replicas_of(state, name);
+    state_remove_service(state, name);
+    for (guint i = 0; i < replicas->len; i++)
+        child_remove(state, replicas->pdata[i]);
+}

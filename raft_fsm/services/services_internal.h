@@ -1,0 +1,61 @@
+/* services_internal.h — how services are stored and changed. Private to raft_fsm/. */
+#ifndef BROOD_RAFT_FSM_SERVICES_SERVICES_INTERNAL_H
+#define BROOD_RAFT_FSM_SERVICES_SERVICES_INTERNAL_H
+
+#include "raft_fsm/services/services.h"
+#include "raft_fsm/state_internal.h"
+
+struct services {
+    GTree *all;           /* name → record, which it owns */
+    GTree *per_node;      /* those of them with COUNT_PER_NODE */
+    GTree *touched_nodes; /* names of the nodes that per_node_review has to look at */
+};
+struct services *services_new(void);
+void services_free(struct services *services);
+
+/* Takes ownership of the reference to the template, whose `service` is set. */
+struct service_record *service_record_new(struct spec *spec);
+struct service_record *service_copy(const struct service_record *service);
+
+/* As the functions of state_internal.h for other records. Removing a service leaves its replicas to
+ * the caller. */
+void state_store_service(struct state *state, struct service_record *next, const char *type);
+void state_load_service(struct state *state, struct service_record *service);
+void state_remove_service(struct state *state, const char *name);
+
+/* What a service is to be. All of it is borrowed. */
+struct service_settings {
+    struct spec *spec;
+    int32_t count;
+    const Brood__UpdatePolicy *update;
+    bool start_first;
+    uint64_t deployment, returns_to; /* of the new revision, if `spec` makes one */
+};
+/* Creates or updates the service's record, unless it has these settings. Starts and stops
+ * nothing. */
+void service_put(struct state *state, const struct service_settings *settings);
+bool service_has_policy(const struct service_record *service, const Brood__UpdatePolicy *update,
+                        bool start_first);
+/* Removes the record, and all replicas at once. */
+void service_remove(struct state *state, const char *name);
+/* Does it have a replica that is not being removed? */
+bool service_has_replicas(const struct state *state, const char *name);
+
+/* The names of the replicas that a template and a count call for, in the order in which they are
+ * rolled out: char *, owned by the array, which the caller unrefs. */
+GPtrArray *replicas_wanted(const struct state *state, const struct spec *spec, int32_t count);
+/* Is the child a replica of that service, other than a surge replica? */
+bool child_is_replica_of(const struct child_record *child, const char *service);
+
+/* ---- per_node.c */
+/* Should the node have a replica of a per-node service with this template? */
+bool per_node_wants(const struct state *state, const Brood__ChildSpec *spec,
+                    const struct node_record *node);
+/* The node for which a per-node service has a replica of this name, or NULL. Borrowed. */
+const char *per_node_node_of(const struct state *state, const char *service, const char *replica);
+/* Marks the node for per_node_review. */
+void per_node_touch(struct state *state, const char *node);
+/* After each command: creates and removes the replicas on the nodes that it has touched. */
+void per_node_review(struct state *state);
+
+#endif
