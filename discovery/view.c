@@ -19,16 +19,10 @@
  * of names that do; and each watch stays for a while, which bounds the load on the servers. */
 #define UNPROVEN_SHARE (LIMIT_WATCHES / 8)
 #define TENURE_MS 1000
-#define NAMES "/v1/names/"
+#define NAME_PATH "/v1/names/%s/members"
 #define GROUPS "/v1/groups/"
 
 enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_CLUSTER };
-
-static const ProtobufCMessageDescriptor *const response_types[] = {
-    [WATCH_NAME] = &brood__name__descriptor,
-    [WATCH_GROUP] = NULL, /* a page is not in the schema: see read_page */
-    [WATCH_CLUSTER] = &brood__cluster__descriptor,
-};
 
 struct watch {
     struct view *view;
@@ -179,12 +173,8 @@ static bool read_response(struct watch *watch, struct call_response *response)
 {
     if (response->index == 0 || is_out_of_touch(response)) return false;
     if (response->status != 200) return response->status == 403 || response->status == 404;
-    switch (watch->kind) {
-    case WATCH_NAME: return add_member(watch, g_steal_pointer(&response->message));
-    case WATCH_GROUP: return read_page(watch, response);
-    case WATCH_CLUSTER: return read_cluster(watch, response->message);
-    }
-    return false;
+    return watch->kind == WATCH_CLUSTER ? read_cluster(watch, response->message)
+                                        : read_page(watch, response);
 }
 
 static bool log_error(struct watch *watch, const struct call_response *response)
@@ -222,7 +212,7 @@ static void prove(struct watch *watch)
 {
     watch->proven = true;
     if (watch->kind != WATCH_GROUP) return;
-    g_autofree char *path = g_strconcat(NAMES, watch->path + strlen(GROUPS), NULL);
+    g_autofree char *path = g_strdup_printf(NAME_PATH, watch->path + strlen(GROUPS));
     struct watch *namesake = g_hash_table_lookup(watch->view->watches, path);
     if (namesake != NULL) namesake->proven = true;
 }
@@ -306,12 +296,15 @@ static void send_query(uv_timer_t *timer)
     /* The first response comes from the leader. From its index on, any server can wait for
      * changes. */
     if (index != 0) g_string_append(path, "&stale");
-    if (watch->kind == WATCH_GROUP) g_string_append_printf(path, "&limit=%d", LIMIT_LIST_MAX);
+    if (watch->kind != WATCH_CLUSTER) g_string_append_printf(path, "&limit=%d", LIMIT_LIST_MAX);
     if (watch->cursor != NULL) g_string_append_printf(path, "&cursor=%s", watch->cursor);
+    /* A page of members is not in the schema: see read_page. */
+    const ProtobufCMessageDescriptor *type =
+        watch->kind == WATCH_CLUSTER ? &brood__cluster__descriptor : NULL;
     const struct call_request request = {.method = "GET",
                                          .server = watch->server,
                                          .path = path->str,
-                                         .response_type = response_types[watch->kind],
+                                         .response_type = type,
                                          .timeout_ms =
                                              RESPONSE_TIMEOUT_MS + (index != 0 ? WAIT_MS : 0),
                                          .data = watch,
@@ -357,7 +350,7 @@ static struct members find(enum members_of kind, const char *name, void *data)
 {
     struct view *view = data;
     bool is_group = kind == MEMBERS_OF_GROUP;
-    g_autofree char *path = g_strconcat(is_group ? GROUPS : NAMES, name, NULL);
+    g_autofree char *path = g_strdup_printf(is_group ? GROUPS "%s" : NAME_PATH, name);
     struct watch *watch = g_hash_table_lookup(view->watches, path);
     if (watch == NULL) {
         if (!make_room(view)) return (struct members){.outcome = MEMBERS_UNKNOWN};

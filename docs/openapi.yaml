@@ -15,6 +15,8 @@ security: [{"token": []}, {}]
 tags:
   - name: children
     description: "Named processes"
+  - name: services
+    description: "Sets of replicas that run one spec"
   - name: names
     description: "Look up a name"
   - name: groups
@@ -201,6 +203,7 @@ paths:
       operationId: getGroup
       tags: ["groups"]
       summary: "List a group’s members and their locations"
+      description: "The replicas of a service count as members of the group with the service’s name, here and for messages."
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: state
@@ -550,7 +553,7 @@ paths:
           description: "There is no such supervisor"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "`limit`, or `conflict` with the reason why the child cannot reach the state in `wait`"
+          description: "`limit`; or `conflict`: the name belongs to a service or a replica, or the child cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
@@ -621,6 +624,9 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child is a replica: scale or remove its service instead"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
@@ -647,6 +653,10 @@ paths:
           in: query
           description: "Only children of this supervisor; 404 if there is no such supervisor"
           schema: {"type": "string", "example": "shop"}
+        - name: service
+          in: query
+          description: "Only replicas of this service, including surge replicas and those that are being removed"
+          schema: {"type": "string", "example": "api"}
         - name: group
           in: query
           description: "Only children in this group"
@@ -897,6 +907,39 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/rollback:
+    post:
+      operationId: rollbackChild
+      tags: ["children"]
+      summary: "Return a child to an earlier generation"
+      description: "Makes a new generation from the earlier spec. Secrets that were changed since stay."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/RollbackRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "No earlier generation ran well, or the child is a replica"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
       operationId: getLogs
@@ -956,7 +999,7 @@ paths:
       operationId: listGenerations
       tags: ["children"]
       summary: "List the specs that a child has had"
-      description: "The current one and up to 20 earlier ones, as far as their differences fit in 16 KiB."
+      description: "The current one and up to 20 earlier ones, as far as their differences fit in 16 KiB. The one that a rollback would return to is always kept. A replica has only its current one: see the revisions of its service."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1011,6 +1054,348 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/services:
+    get:
+      operationId: listServices
+      tags: ["services"]
+      summary: "List services"
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+        - {"name": "supervisor", "in": "query", "description": "Only services of this supervisor; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "owner", "in": "query", "description": "Only services of this owner", "schema": {"type": "string"}}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServiceList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}:
+    get:
+      operationId: getService
+      tags: ["services"]
+      summary: "Get a service"
+      description: "A manifest entry with `count` creates a service (docs/services.md). `GET /v1/children?service=NAME` lists its replicas. A blocking query also returns when a replica changes."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
+      responses:
+        "200":
+          description: "The service, with all defaults of its spec filled in"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
+        "304": {"$ref": "#/components/responses/NotModified"}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+    patch:
+      operationId: updateService
+      tags: ["services"]
+      summary: "Set or remove secrets of a service"
+      description: "Makes a new revision, and replaces the replicas within the availability budget. If a deployment is already changing the service, that one carries out the change."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ServicePatch"}
+            example: {"secrets": {"DB_PASSWORD": "correct horse"}}
+      responses:
+        "200":
+          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The service is being removed, or some replicas have an earlier release that no deployment is replacing"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteService
+      tags: ["services"]
+      summary: "Remove a service and its replicas"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "202":
+          description: "The service is removed. Each replica is listed until its processes are gone"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/revisions:
+    get:
+      operationId: listRevisions
+      tags: ["services"]
+      summary: "List the revisions of a service"
+      description: "The current one and up to 20 earlier ones, as far as their differences fit in 16 KiB. The one that a rollback would return to is always kept."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "generation", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "minimum": 1}}
+      responses:
+        "200":
+          description: "Newest first"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/GenerationList"}, {"$ref": "#/components/schemas/Generation"}]}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/start:
+    post:
+      operationId: startService
+      tags: ["services"]
+      summary: "Start all replicas of a service"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The service"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/stop:
+    post:
+      operationId: stopService
+      tags: ["services"]
+      summary: "Stop all replicas of a service"
+      description: "They stop at once, regardless of the availability budget. Replicas that are added later are stopped too."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The service"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/restart:
+    post:
+      operationId: restartService
+      tags: ["services"]
+      summary: "Restart the replicas of a service, a few at a time"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/PaceRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "A rollout is changing the service, or it is stopped"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/signal:
+    post:
+      operationId: signalService
+      tags: ["services"]
+      summary: "Send a signal to the main process of each running replica"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/SignalRequest"}
+            example: {"signal": "SIGHUP"}
+      responses:
+        "200":
+          description: "The service"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "No replica is running"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/reload:
+    post:
+      operationId: reloadService
+      tags: ["services"]
+      summary: "Make each running replica read its configuration again"
+      description: "The response does not wait for that: follow each replica’s `reload.state`."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The service"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Service"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "No replica is running, or the spec has no `reload`"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/scale:
+    post:
+      operationId: scaleService
+      tags: ["services"]
+      summary: "Change the number of replicas"
+      description: "Surplus replicas are removed within the availability budget. If a deployment is already changing the service, that one carries out the change."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ScaleRequest"}
+            example: {"count": 2}
+      responses:
+        "200":
+          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "`limit`; or `conflict`: the name of a new replica is taken, or the service has one replica per node"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/rollback:
+    post:
+      operationId: rollbackService
+      tags: ["services"]
+      summary: "Return a service to an earlier revision"
+      description: "Makes a new revision from the earlier template, for all replicas. The count stays, and so do secrets that were changed since. During a deployment, a request without `revision` rolls that deployment back."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/RollbackRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "No earlier revision ran well"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}:
     get:
       operationId: lookUpName
@@ -1056,7 +1441,7 @@ paths:
     put:
       operationId: registerName
       tags: ["names"]
-      summary: "Register or refresh a name for a service that brood does not run"
+      summary: "Register or refresh a name for a program that brood does not run"
       description: "The name expires unless you repeat the PUT within `ttl_ms`. With `If-None-Match: *`, the request only creates. A new leader restarts every name’s `ttl_ms`."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "outside-db"}
@@ -1112,6 +1497,34 @@ paths:
           description: "The name belongs to a child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/names/{name}/members:
+    get:
+      operationId: listNameMembers
+      tags: ["names"]
+      summary: "List the locations that a name leads to"
+      description: "This is how DNS and templates resolve a name. A registered name or a child leads to itself; but while a child that is no replica is not ready, and its surge replica is, it leads to that. A service leads to the group of its name, which includes its replicas."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+      responses:
+        "200":
+          description: "Sorted by name. Check `state` and `ready` of each member"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/GroupMembers"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/check:
     post:
@@ -1233,13 +1646,13 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
-      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). `count` creates NAME-0, NAME-1 and so on. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do."
+      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if a child of that plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
+        - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
         - {"name": "wait", "in": "query", "description": "Answer when the deployment is no longer running. Unless it has succeeded, the answer is 409 with the member `deployment`; also after timeout_ms", "schema": {"type": "string", "enum": ["running"]}}
         - {"name": "timeout_ms", "in": "query", "description": "Timeout for `wait` (default 300000)", "schema": {"type": "integer", "minimum": 0, "maximum": 600000}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "minimum": 0, "maximum": 86400000}}
@@ -1255,7 +1668,7 @@ paths:
             example: {"supervisor": "shop", "strategy": "one_for_one", "prune": false, "children": [{"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "front", "count": 2}]}
       responses:
         "200":
-          description: "The action taken for each child"
+          description: "The action taken for each service and child"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Plan"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1353,7 +1766,7 @@ paths:
       operationId: resumeDeployment
       tags: ["apply"]
       summary: "Resume a paused deployment"
-      description: "Children that have failed get another try."
+      description: "Children that have failed get another try. A deployment that awaits promotion cannot be resumed."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1394,18 +1807,78 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/rollback:
+  /v1/deployments/{id}/promote:
     post:
-      operationId: rollbackDeployment
+      operationId: promoteDeployment
       tags: ["apply"]
-      summary: "Take a deployment back"
-      description: "One that is running or paused turns back, and ends as `rolled_back`. One that has ended is taken back by a new deployment, which is the answer; that is refused if one of its children has been changed since."
+      summary: "Promote the canaries of a deployment"
+      description: "The remaining replicas get the new revision."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The deployment to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/rollback:
+    post:
+      operationId: rollbackDeployment
+      tags: ["apply"]
+      summary: "Take a deployment back"
+      description: "One that is running or paused turns back, and ends as `rolled_back`. One that has ended is taken back by a new deployment, which is the response."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/PaceRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+      responses:
+        "200":
+          description: "The deployment to follow"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Deployment"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "A later release has changed the same service or child, or the deployment only created things or only ran jobs"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/restore:
+    post:
+      operationId: restoreDeployment
+      tags: ["apply"]
+      summary: "Return a manifest to the release of a deployment"
+      description: "A new deployment takes back all later releases of the same owner and supervisor."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/PaceRequest"}
+            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
           description: "The deployment to follow"
@@ -2247,11 +2720,11 @@ paths:
           schema: {"type": "integer", "minimum": 0}
         - name: topic
           in: query
-          description: "Comma-separated topics: child, node, cluster, supervisor, deployment, name, token, blob"
+          description: "Comma-separated topics: child, service, node, cluster, supervisor, deployment, name, token, blob"
           schema: {"type": "string", "example": "child,deployment"}
         - name: name
           in: query
-          description: "Only events of this child, node or supervisor"
+          description: "Only events of this child, service, node or supervisor"
           schema: {"type": "string"}
         - name: follow
           in: query
@@ -2308,6 +2781,7 @@ paths:
       operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
+      description: "Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed."
       parameters:
         - name: children
           in: query
@@ -2469,7 +2943,7 @@ components:
       description: "With `redirect`, from a server that does not lead"
       headers: {"Location": {"description": "The same request, to the leader", "schema": {"type": "string"}}}
     NotModified:
-      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`"
+      description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `deployment` and numbers of replicas"
   schemas:
     Problem:
       type: object
@@ -2487,6 +2961,7 @@ components:
         child: {"$ref": "#/components/schemas/Child"}
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
         node: {"$ref": "#/components/schemas/Node"}
+        service: {"$ref": "#/components/schemas/Service"}
         oldest_index: {"type": "integer"}
         name: {"$ref": "#/components/schemas/Name"}
         deployment: {"$ref": "#/components/schemas/Deployment"}
@@ -2532,6 +3007,7 @@ components:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$"}
         supervisor: {"type": "string", "default": "default"}
         owner: {"type": "string", "description": "Whose manifest it belongs to", "nullable": true}
+        service: {"type": "string", "description": "Set by the servers, in the spec of a service and of its replicas", "nullable": true, "readOnly": true}
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
@@ -2568,12 +3044,13 @@ components:
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "tried_nodes", "groups", "handoff", "handoff_reason", "reload"]
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
         spec: {"$ref": "#/components/schemas/ChildSpec"}
         generation: {"type": "integer"}
+        revision: {"type": "integer", "description": "For a replica: the revision of its service that it has", "nullable": true}
         running_generation: {"type": "integer", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         state: {"$ref": "#/components/schemas/ChildState"}
@@ -2605,7 +3082,7 @@ components:
         reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "properties": {"index": {"type": "integer"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
     Name:
       type: object
-      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "external"]
+      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "external"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
@@ -2618,7 +3095,69 @@ components:
         ready: {"type": "boolean"}
         meta: {"type": "object", "description": "Map of strings, from the spec or the registration", "additionalProperties": {"type": "string"}}
         ttl_ms: {"type": "integer", "description": "For external names only", "nullable": true}
-        external: {"type": "boolean", "description": "The name is registered for a service that brood does not run"}
+        service: {"type": "string", "description": "For a replica: its service", "nullable": true}
+        external: {"type": "boolean", "description": "The name is registered for a program that brood does not run"}
+    Service:
+      type: object
+      required: ["name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
+      properties:
+        name: {"type": "string"}
+        spec: {"$ref": "#/components/schemas/ChildSpec"}
+        revision: {"type": "integer", "description": "The newest revision, whose template is `spec`"}
+        count: {"type": "integer", "description": "The number of replicas that it should have; with `per_node`, the nodes that match at present"}
+        per_node: {"type": "boolean"}
+        update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/UpdatePolicy"}], "nullable": true, "description": "null if its manifest has none"}
+        start_first: {"type": "boolean"}
+        desired: {"type": "string", "enum": ["running", "stopped"]}
+        replicas: {"type": "integer", "description": "Replicas that exist, without surge replicas and those that are being removed"}
+        ready: {"type": "integer", "description": "How many of those are ready"}
+        outdated: {"type": "integer", "description": "Replicas that have an earlier revision"}
+        surplus: {"type": "integer", "description": "Replicas that `count` has no place for"}
+        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that"}
+        deployment: {"type": "string", "description": "The running or paused deployment that changes it", "nullable": true}
+        ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it"}
+        create_index: {"type": "integer"}
+        modify_index: {"type": "integer"}
+    ServiceList:
+      type: object
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Service"}}
+        next_cursor: {"type": "string", "nullable": true}
+    ServicePatch:
+      type: object
+      additionalProperties: false
+      properties:
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"type": "object", "additionalProperties": false, "properties": {"set": {"type": "boolean"}, "set_at": {"type": "string", "format": "date-time", "nullable": true}, "sealed_with": {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}}}]}}
+        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
+    Pace:
+      type: object
+      description: "Overrides these fields of the update policy for one deployment"
+      additionalProperties: false
+      properties:
+        max_parallel: {"type": "integer", "description": "0: all at once, regardless of the availability budget", "minimum": 0, "maximum": 1000}
+        stable_ms: {"type": "integer", "minimum": 0, "maximum": 86400000}
+    PaceRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
+    ScaleRequest:
+      type: object
+      required: ["count"]
+      additionalProperties: false
+      properties:
+        count: {"type": "integer", "minimum": 0, "maximum": 1000}
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
+    RollbackRequest:
+      type: object
+      additionalProperties: false
+      properties:
+        revision: {"type": "integer", "description": "A revision of the service, or a generation of the child. Default: the previous one that ran well", "minimum": 1}
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     NameSpec:
       type: object
       required: ["address"]
@@ -2902,8 +3441,8 @@ components:
       properties:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
+        topic: {"type": "string", "enum": ["child", "service", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -2944,10 +3483,11 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     Step:
       type: object
-      required: ["name", "action"]
+      required: ["name", "action", "deployment"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
+        deployment: {"type": "string", "description": "The deployment that carries it out, if any", "nullable": true}
     Manifest:
       type: object
       required: ["children"]
@@ -2968,7 +3508,7 @@ components:
         message: {"type": "string", "maxLength": 1024}
         git_sha: {"type": "string", "maxLength": 1024}
         by: {"type": "string", "description": "Who deploys", "maxLength": 1024}
-        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"type": "integer", "description": "Creates NAME-0, NAME-1 …"}, "after": {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}, "start_first": {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}}}]}}
+        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "oneOf": [{"type": "integer", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}, "after": {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}, "start_first": {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}}}]}}
     Plan:
       type: object
       required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
@@ -2978,20 +3518,23 @@ components:
         plan_id: {"type": "string", "description": "For if_plan"}
         result: {"$ref": "#/components/schemas/Deployment"}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
-        left_over: {"type": "array", "description": "Children that remain although the manifest omits them: the supervisor’s other children without `prune`, or those numbered beyond a reduced `count`", "items": {"type": "string"}}
+        left_over: {"type": "array", "description": "Without `prune`: the services and children that remain although the manifest omits them", "items": {"type": "string"}}
         supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
         index: {"type": "integer"}
     PlanStep:
       type: object
-      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason"]
+      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "service", "count", "previous_count"]
       properties:
         name: {"type": "string"}
         diff: {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
         restarts: {"type": "boolean"}
         reloads: {"type": "boolean"}
-        changes: {"type": "array", "description": "The spec fields that change", "items": {"type": "string"}}
-        generation: {"type": "integer", "description": "The spec’s generation after the change", "nullable": true}
+        changes: {"type": "array", "description": "The spec fields that change. For a service also count, update, start_first, and replicas if some are missing or outdated", "items": {"type": "string"}}
+        generation: {"type": "integer", "description": "The child’s generation, or the service’s revision, after the change", "nullable": true}
+        service: {"type": "boolean", "description": "The step is for a service and all its replicas"}
+        count: {"type": "integer", "description": "For a service: its replicas after the change", "nullable": true}
+        previous_count: {"type": "integer", "description": "For a service: the replicas that exist now", "nullable": true}
         moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node"}
         reason: {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}
     UpdatePolicy:
@@ -3004,13 +3547,18 @@ components:
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "default": "rollback"}
         max_failures: {"type": "integer", "description": "Crashes and failed checks with which a child has failed", "default": 1, "minimum": 1, "maximum": 1000}
         start_first: {"type": "boolean", "description": "For the children that do not say it themselves", "default": false}
+        canary: {"type": "integer", "description": "Replicas of each service that get a new revision before the deployment pauses and awaits promotion", "default": 0, "minimum": 0, "maximum": 1000}
     Deployment:
       type: object
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "supersedes", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "supersedes", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "kind", "release", "awaits_promotion", "promoted"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
         reason: {"type": "string", "description": "Why it waits, is paused or has ended so"}
+        kind: {"type": "string", "description": "What caused it", "enum": ["apply", "rollback", "scale", "restart", "secrets"]}
+        release: {"type": "boolean", "description": "It changes, adds or removes the spec of something other than a job, or its supervisor’s settings"}
+        awaits_promotion: {"type": "boolean", "description": "It is paused because its canaries have passed"}
+        promoted: {"type": "boolean"}
         rolling_back: {"type": "boolean"}
         done: {"type": "integer"}
         total: {"type": "integer"}
@@ -3029,7 +3577,7 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
-        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
+        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
     DeploymentList:
       type: object
       required: ["items", "next_cursor"]
@@ -3038,9 +3586,12 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     Generation:
       type: object
+      description: "A spec that a child has or had, or a revision of a service"
       required: ["generation", "spec"]
       properties:
         generation: {"type": "integer"}
+        ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it"}
+        returns_to: {"type": "integer", "description": "It was made by a rollback to this earlier one", "nullable": true}
         at: {"type": "string", "nullable": true, "format": "date-time"}
         deployment: {"type": "string", "nullable": true}
         spec: {"$ref": "#/components/schemas/ChildSpec"}

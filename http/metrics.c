@@ -5,6 +5,7 @@
 #include "http/api/alarms.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/services.h"
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
 #include "http/render.h"
@@ -330,6 +331,46 @@ static void append_durations(GString *out, const struct http_server *server)
                  sum(server, offsetof(struct metrics, waiting)));
 }
 
+/* ------------------------------------------------------------------ services */
+
+static const struct {
+    const char *name, *help;
+} service_gauges[] = {
+    {"brood_service_replicas_wanted", "Replicas that a service should run; 0 while it is stopped."},
+    {"brood_service_replicas_ready", "Replicas of a service that are ready."},
+    {"brood_service_replicas_outdated", "Replicas that have an earlier revision of their service."},
+    {"brood_service_mixed",
+     "1 when a service has outdated or surplus replicas, and no deployment is changing that."},
+};
+
+/* `data` has a GString for each gauge, because a metric's lines must be contiguous. */
+static bool write_service(const Brood__Service *service, void *data)
+{
+    GString **lines = data;
+    uint32_t wanted = strcmp(service->desired, "running") == 0 ? service->count : 0;
+    const uint32_t values[G_N_ELEMENTS(service_gauges)] = {wanted, service->ready,
+                                                           service->outdated, service->mixed != 0};
+    for (size_t i = 0; i < G_N_ELEMENTS(service_gauges); i++) {
+        g_string_append_printf(lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %u\n",
+                               service_gauges[i].name, service->name, service->spec->supervisor,
+                               values[i]);
+    }
+    return true;
+}
+
+static void append_services(GString *out, struct request *request)
+{
+    GString *lines[G_N_ELEMENTS(service_gauges)];
+    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
+        lines[i] = g_string_new(NULL);
+    services_each(request, NULL, write_service, lines);
+    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++) {
+        append_head(out, service_gauges[i].name, "gauge", service_gauges[i].help);
+        g_string_append(out, lines[i]->str);
+        g_string_free(lines[i], TRUE);
+    }
+}
+
 /* ------------------------------------------------------------------ ?children */
 
 /* Children per hold of the read lock. */
@@ -396,6 +437,7 @@ void metrics_get(struct request *request)
     GString *out = g_string_sized_new(8192);
     const struct server_status *status = http_thread_status(request->thread);
     append_state(out, request);
+    append_services(out, request);
     if (with_children) append_children(out, request);
     append_servers(out, request);
     append_raft(out, status);

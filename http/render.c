@@ -162,6 +162,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
     MESSAGE_SET(&message, generation, child->generation);
+    if (child->spec->service != NULL) MESSAGE_SET(&message, revision, child->lineage.revision);
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
     MESSAGE_SET(&message, state, child->state);
@@ -213,6 +214,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
 
     fill_ports(child, ports, pointers);
     message.name = child->name;
+    message.service = child->spec->service;
     message.node = (char *)child->node;
     message.address = child->node != NULL && node != NULL ? node->registration->address : NULL;
     message.n_ports = child->port_count;

@@ -1,6 +1,7 @@
 #include "http/response.h"
 
 #include "base/decimal.h"
+#include "base/message.h"
 #include "http/http_thread.h"
 #include "model/json/json.h"
 #include "model/json/json_text.h"
@@ -213,6 +214,13 @@ void response_refusal(struct request *request, const struct apply_result *result
         child_view_clear(&view);
         problem.child = &object;
         request->etag = result->child->modify_index;
+    } else if (result->service != NULL) {
+        message_autofree Brood__Service *service =
+            service_describe(request_read_lock(request), result->service);
+        request_read_unlock(request);
+        text = json_encode_text(&service->base, &size);
+        problem.service = &object;
+        request->etag = result->service->modify_index;
     } else if (result->supervisor != NULL) {
         struct supervisor_counts counts =
             state_supervisor_counts(request_read_lock(request), result->supervisor->name);

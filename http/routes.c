@@ -11,6 +11,7 @@
 #define NODE "/v1/nodes/{name}"
 #define GROUP "/v1/groups/{group}"
 #define NAME "/v1/names/{name}"
+#define SERVICE "/v1/services/{name}"
 #define SUPERVISOR "/v1/supervisors/{name}"
 #define FILES "/{file}"
 
@@ -30,6 +31,8 @@ const struct route routes[] = {
           .interest = child_interest, .parameters = {WAIT}),
     ROUTE(PUT, NAME, DEPLOY, CHILD, .where = ON_LEADER, .handle = names_put),
     ROUTE(DELETE, NAME, DEPLOY, CHILD, .where = ON_LEADER, .handle = names_delete),
+    ROUTE(GET, NAME "/members", READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_members,
+          .interest = name_members_interest, .parameters = {PAGES}),
     ROUTE(POST, NAME "/check", READ, CHILD, .where = ON_LEADER, .handle = names_check),
     ROUTE(POST, NAME "/messages", OPERATE, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_send,
           .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
@@ -38,7 +41,8 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/children", READ, EACH, .where = ON_LEADER_OR_STALE, .handle = children_list,
           .interest = children_interest,
-          .parameters = {"supervisor", "group", "node", "state", "prefix", "fetch_failed", PAGES}),
+          .parameters = {"supervisor", "service", "group", "node", "state", "prefix",
+                         "fetch_failed", PAGES}),
     ROUTE(GET, CHILD, READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = children_get,
           .interest = child_interest, .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, .where = ON_LEADER, .handle = children_put,
@@ -55,6 +59,7 @@ const struct route routes[] = {
           .parameters = {WAIT}),
     ROUTE(POST, CHILD "/signal", OPERATE, CHILD, .where = ON_LEADER, .handle = children_signal),
     ROUTE(POST, CHILD "/reload", OPERATE, CHILD, .where = ON_LEADER, .handle = children_reload),
+    ROUTE(POST, CHILD "/rollback", DEPLOY, CHILD, .where = ON_LEADER, .handle = children_rollback),
     ROUTE(GET, CHILD "/logs", READ, CHILD, .where = HERE, .handle = logs_get,
           .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions",
                          "until_end", "from"}),
@@ -62,6 +67,23 @@ const struct route routes[] = {
           .handle = generations_get, .interest = child_interest, .parameters = {"generation"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = children_events,
           .interest = child_interest, .parameters = {"after", "limit"}),
+
+    ROUTE(GET, "/v1/services", READ, EACH, .where = ON_LEADER_OR_STALE, .handle = services_list,
+          .interest = services_interest, .parameters = {"supervisor", "owner", PAGES}),
+    ROUTE(GET, SERVICE, READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = services_get,
+          .interest = service_interest),
+    ROUTE(PATCH, SERVICE, DEPLOY, CHILD, .where = ON_LEADER, .handle = services_patch),
+    ROUTE(DELETE, SERVICE, DEPLOY, CHILD, .where = ON_LEADER, .handle = services_delete),
+    ROUTE(GET, SERVICE "/revisions", READ, CHILD, .where = ON_LEADER_OR_STALE,
+          .handle = revisions_get, .interest = service_interest, .parameters = {"generation"}),
+    ROUTE(POST, SERVICE "/start", OPERATE, CHILD, .where = ON_LEADER, .handle = services_start),
+    ROUTE(POST, SERVICE "/stop", OPERATE, CHILD, .where = ON_LEADER, .handle = services_stop),
+    ROUTE(POST, SERVICE "/restart", OPERATE, CHILD, .where = ON_LEADER, .handle = services_restart),
+    ROUTE(POST, SERVICE "/signal", OPERATE, CHILD, .where = ON_LEADER, .handle = services_signal),
+    ROUTE(POST, SERVICE "/reload", OPERATE, CHILD, .where = ON_LEADER, .handle = services_reload),
+    ROUTE(POST, SERVICE "/scale", DEPLOY, CHILD, .where = ON_LEADER, .handle = services_scale),
+    ROUTE(POST, SERVICE "/rollback", DEPLOY, CHILD, .where = ON_LEADER,
+          .handle = services_rollback),
 
     ROUTE(GET, "/v1/supervisors", READ, EACH, .where = ON_LEADER_OR_STALE,
           .handle = supervisors_list, .interest = supervisors_interest, .parameters = {PAGES}),
@@ -100,6 +122,10 @@ const struct route routes[] = {
           .handle = deployments_abort),
     ROUTE(POST, "/v1/deployments/{id}/rollback", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_rollback),
+    ROUTE(POST, "/v1/deployments/{id}/promote", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
+          .handle = deployments_promote),
+    ROUTE(POST, "/v1/deployments/{id}/restore", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
+          .handle = deployments_restore),
 
     ROUTE(GET, "/v1/nodes", READ, ANY, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
           .handle = nodes_list, .interest = nodes_interest, .parameters = {PAGES}),

@@ -44,7 +44,7 @@ enum route_scope {
     SCOPE_ALL,        /* the whole cluster */
     SCOPE_ANY,        /* anything: the response belongs to no scope */
     SCOPE_EACH,       /* each thing that is listed or written; here, anything will do */
-    SCOPE_CHILD,      /* the child or registered name in the path */
+    SCOPE_CHILD,      /* the service, child or registered name in the path */
     SCOPE_SUPERVISOR, /* the supervisor in the path */
     SCOPE_GROUP,      /* the group in the path, or all of its members */
     SCOPE_DEPLOYMENT, /* all that the deployment in the path changes */
@@ -77,7 +77,7 @@ struct route {
 extern const struct route routes[];
 extern const size_t route_count;
 /* More than route_count: the metrics have a row for each route, and one for unknown paths. */
-#define ROUTES_MAX 96
+#define ROUTES_MAX 128
 
 enum route_match { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
 /* `route` and `arguments` are set with ROUTE_FOUND; `allow` (at least 64 bytes) with

@@ -91,10 +91,11 @@ bool access_group(const struct state *state, const Brood__Token *token, Brood__R
                   const char *group, struct fault *fault)
 {
     char *groups[] = {(char *)group};
-    if (token_allows(token, right, &(struct subject){.groups = groups, .group_count = 1}))
-        return true;
     struct search search = {token, right, NULL};
-    state_each_member(state, group, NULL, find_foreign, &search);
+    if (token_allows_all(token, right)) return true;
+    if (token_allows(token, right, &(struct subject){.groups = groups, .group_count = 1}))
+        state_each_replica(state, group, NULL, find_foreign, &search);
+    else state_each_member_or_replica(state, group, NULL, find_foreign, &search);
     return search.foreign == NULL || token_lacks(token, right, "the group", group, fault);
 }
 
@@ -323,6 +324,10 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
                                         : exists && spec_in_group(old.newest.spec, spec->groups[i]);
         if (!is_member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
     }
+    /* The replicas of a service are found in the group of its name. */
+    if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
+        !may_enter(trial, spec->name))
+        return blame(trial, "/name");
     return may_run(trial, spec, &subject) && may_replace_all(trial, spec->name);
 }
 

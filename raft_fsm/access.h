@@ -16,7 +16,7 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
                  const char *name, struct fault *fault);
 bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
                        struct fault *fault);
-/* The group itself, or else each of its members. */
+/* The group itself, or else each of its members; and each replica of the service of that name. */
 bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                   const char *group, struct fault *fault);
 /* Each service and child that it changes. One that does not exist passes. */

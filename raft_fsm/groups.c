@@ -1,5 +1,6 @@
 /* groups.c — the members of each group: a secondary index of the children. */
 #include "base/compare.h"
+#include "raft_fsm/services/services.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
@@ -90,6 +91,36 @@ void state_each_member(const struct state *state, const char *group, const char 
     if (members == NULL) return;
     for (GTreeNode *at = first_after(members, after); at != NULL; at = g_tree_node_next(at))
         if (!visit(g_tree_node_value(at), data)) return;
+}
+
+struct merge {
+    GTreeNode *member; /* the next one to visit, or NULL */
+    child_visitor visit;
+    void *data;
+    bool goes_on;
+};
+
+/* Visits the members up to and including `replica`; with NULL, all that are left. */
+static bool merge_up_to(const struct child_record *replica, void *data)
+{
+    struct merge *merge = data;
+    for (; merge->goes_on && merge->member != NULL;
+         merge->member = g_tree_node_next(merge->member)) {
+        const struct child_record *member = g_tree_node_value(merge->member);
+        if (replica != NULL && strcmp(member->name, replica->name) > 0) break;
+        if (member != replica) merge->goes_on = merge->visit(member, merge->data);
+    }
+    if (merge->goes_on && replica != NULL) merge->goes_on = merge->visit(replica, merge->data);
+    return merge->goes_on;
+}
+
+void state_each_member_or_replica(const struct state *state, const char *group, const char *after,
+                                  child_visitor visit, void *data)
+{
+    GTree *members = g_tree_lookup(state->groups->by_name, group);
+    struct merge merge = {members != NULL ? first_after(members, after) : NULL, visit, data, true};
+    state_each_replica(state, group, after, merge_up_to, &merge);
+    merge_up_to(NULL, &merge);
 }
 
 bool apart_names(const char *entry, const struct child_record *child)

@@ -292,6 +292,10 @@ GPtrArray *state_supervised(const struct state *state, const char *supervisor);
 /* The members of a group, by name, from the first after `after` (NULL: from the beginning). */
 void state_each_member(const struct state *state, const char *group, const char *after,
                        child_visitor visit, void *data);
+/* The same together with the replicas of the service of that name, each child once. Look-ups and
+ * messages treat a service as a group. */
+void state_each_member_or_replica(const struct state *state, const char *group, const char *after,
+                                  child_visitor visit, void *data);
 /* The groups that have members, by name. `members` is their number. */
 typedef bool (*group_visitor)(const char *group, size_t members, void *data);
 void state_each_group(const struct state *state, const char *after, group_visitor visit,

@@ -1,5 +1,7 @@
 #include "controlplane/decide/waiters.h"
 
+#include "model/manifest/replica.h"
+
 #include <string.h>
 
 /* Waiters for one name are found by that name; the others are in one list per kind. */
@@ -15,8 +17,8 @@ struct waiters {
 
 static bool kind_is_named(enum waiter_kind kind)
 {
-    return kind == WAITER_CHILD || kind == WAITER_NODE || kind == WAITER_SUPERVISOR ||
-           kind == WAITER_ASSIGNMENTS;
+    return kind == WAITER_CHILD || kind == WAITER_NAME || kind == WAITER_NODE ||
+           kind == WAITER_SUPERVISOR || kind == WAITER_ASSIGNMENTS;
 }
 
 /* ------------------------------------------------------------------ what concerns whom */
@@ -34,6 +36,23 @@ static bool in_groups(const char *group, const struct waiter_groups *groups)
     return false;
 }
 
+/* Events do not name a child's service, and the child may be gone. Another child with such a name
+ * only causes a needless wake-up. */
+static bool may_be_replica(const char *name, const char *service)
+{
+    return g_str_has_prefix(name, service) && name[strlen(service)] == '-';
+}
+
+static bool changes_name(const char *name, const struct event *event)
+{
+    if (event->topic != BROOD__EVENT__TOPIC__CHILD && event->topic != BROOD__EVENT__TOPIC__NAME &&
+        event->topic != BROOD__EVENT__TOPIC__SERVICE)
+        return false;
+    if (!g_str_has_prefix(event->name, name)) return false;
+    const char *rest = event->name + strlen(name);
+    return *rest == '\0' || strcmp(rest, SURGE_SUFFIX) == 0;
+}
+
 static bool list_matches(const struct waiter_interest *interest, const struct event *event,
                          const struct waiter_groups *groups)
 {
@@ -42,6 +61,7 @@ static bool list_matches(const struct waiter_interest *interest, const struct ev
         !same(interest->supervisor, event->previous_supervisor)) {
         return false;
     }
+    if (interest->service != NULL && !may_be_replica(event->name, interest->service)) return false;
     if (interest->prefix != NULL && !g_str_has_prefix(event->name, interest->prefix)) return false;
     if (interest->node != NULL && !same(interest->node, event->node) &&
         !same(interest->node, event->previous_node)) {
@@ -52,6 +72,26 @@ static bool list_matches(const struct waiter_interest *interest, const struct ev
         return false;
     }
     return interest->group == NULL || in_groups(interest->group, groups);
+}
+
+static bool changes_group(const struct waiter_interest *interest, const struct event *event,
+                          const struct waiter_groups *groups)
+{
+    struct waiter_interest replicas = {.service = interest->group, .state = interest->state};
+    return list_matches(interest, event, groups) || list_matches(&replicas, event, NULL) ||
+           changes_name(interest->group, event);
+}
+
+static bool changes_services(const struct waiter_interest *interest, const struct event *event)
+{
+    switch (event->topic) {
+    case BROOD__EVENT__TOPIC__SERVICE:
+        return interest->service == NULL || same(interest->service, event->name);
+    /* It can change `deployment`, `mixed` and `ran_well`, and its events do not name the services.
+     */
+    case BROOD__EVENT__TOPIC__DEPLOYMENT: return true;
+    default: return list_matches(interest, event, NULL);
+    }
 }
 
 static bool changes_node(const char *name, const struct event *event)
@@ -82,12 +122,15 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
         return (event->topic == BROOD__EVENT__TOPIC__CHILD ||
                 event->topic == BROOD__EVENT__TOPIC__NAME) &&
                same(interest->name, event->name);
+    case WAITER_NAME: return changes_name(interest->name, event);
     case WAITER_NODE: return changes_node(interest->name, event);
     case WAITER_SUPERVISOR: return changes_supervisor(interest->name, event);
     case WAITER_ASSIGNMENTS:
         return event->assignment &&
                (same(interest->name, event->node) || same(interest->name, event->previous_node));
     case WAITER_CHILDREN: return list_matches(interest, event, groups);
+    case WAITER_GROUP: return changes_group(interest, event, groups);
+    case WAITER_SERVICES: return changes_services(interest, event);
     case WAITER_NODES:
         return event->topic == BROOD__EVENT__TOPIC__NODE ||
                (event->topic == BROOD__EVENT__TOPIC__CHILD &&
@@ -230,12 +273,19 @@ static void in_order(GPtrArray *woken, guint from)
 void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken)
 {
-    static const enum waiter_kind lists[] = {WAITER_CHILDREN, WAITER_NODES, WAITER_SUPERVISORS,
-                                             WAITER_CLUSTER, WAITER_EVENTS};
+    static const enum waiter_kind lists[] = {WAITER_CHILDREN, WAITER_GROUP,       WAITER_SERVICES,
+                                             WAITER_NODES,    WAITER_SUPERVISORS, WAITER_CLUSTER,
+                                             WAITER_EVENTS};
     guint from = woken->len;
 
     if (waiters->count == 0) return;
     wake_list(waiters, WAITER_CHILD, event->name, event, groups, woken);
+    wake_list(waiters, WAITER_NAME, event->name, event, groups, woken);
+    if (event->name != NULL && g_str_has_suffix(event->name, SURGE_SUFFIX)) {
+        g_autofree char *replaced =
+            g_strndup(event->name, strlen(event->name) - strlen(SURGE_SUFFIX));
+        wake_list(waiters, WAITER_NAME, replaced, event, groups, woken);
+    }
     wake_list(waiters, WAITER_SUPERVISOR, event->name, event, groups, woken);
     wake_list(waiters, WAITER_SUPERVISOR, event->supervisor, event, groups, woken);
     wake_list(waiters, WAITER_SUPERVISOR, event->previous_supervisor, event, groups, woken);

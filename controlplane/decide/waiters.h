@@ -16,10 +16,13 @@ enum waiter_kind {
     WAITER_TIME,        /* for nothing but its deadline */
     WAITER_REVISION,    /* until the state has reached `after` */
     WAITER_CHILD,       /* anything about the child `name`, or what is registered under it */
+    WAITER_NAME,        /* the same, and about its surge replica or a service of that name */
     WAITER_NODE,        /* about the node `name`, including its number of children */
     WAITER_SUPERVISOR,  /* about the supervisor `name`, including its counts */
     WAITER_ASSIGNMENTS, /* what the node `name` is to run */
     WAITER_CHILDREN,    /* a list of children: the filters below */
+    WAITER_GROUP,       /* the members of `group` in `state`, and whatever has that name */
+    WAITER_SERVICES,    /* `service` with its replicas, or all services of `supervisor`, or all */
     WAITER_NODES,       /* the list of nodes */
     WAITER_SUPERVISORS, /* the list of supervisors */
     WAITER_CLUSTER,     /* the cluster's settings and members */
@@ -31,7 +34,7 @@ struct waiter_interest {
     enum waiter_kind kind;
     const char *name;
     /* Filters of WAITER_CHILDREN; all that are set must hold before or after the event. */
-    const char *supervisor, *prefix, *node, *group;
+    const char *supervisor, *service, *prefix, *node, *group;
     int state;       /* Brood__ChildState, -1: any */
     unsigned topics; /* bit 1 << Brood__Event__Topic */
 };

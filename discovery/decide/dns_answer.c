@@ -62,14 +62,15 @@ static ldns_rdf *read_address(const char *address, ldns_rr_type *type)
     return quad != NULL ? quad : ldns_dname_new_frm_str(address);
 }
 
-/* A CNAME must be alone at its name, so a group has none. */
-static void add_address(struct response *response, const Brood__Name *member, enum members_of kind)
+/* A CNAME must be alone at its name, so a group has none, nor has a service with several replicas.
+ */
+static void add_address(struct response *response, const Brood__Name *member, bool is_alone)
 {
     ldns_rr_type type;
     g_autoptr(ldns_rdf) address = read_address(member->address, &type);
     if (address == NULL) return;
     bool wanted = response->type == type || response->type == LDNS_RR_TYPE_ANY;
-    if (type == LDNS_RR_TYPE_CNAME ? kind == MEMBERS_OF_NAME : wanted)
+    if (type == LDNS_RR_TYPE_CNAME ? is_alone : wanted)
         add_record(response, LDNS_SECTION_ANSWER, response->owner, type, g_steal_pointer(&address));
 }
 
@@ -146,7 +147,7 @@ static void add_members(struct response *response, const struct subject *subject
         if (ldns_pkt_ancount(response->packet) > response->size_max / RECORD_BYTES_MIN) return;
         if (response->type == LDNS_RR_TYPE_SRV) add_service(response, member, subject->label);
         else if (!subject->has_protocol && g_hash_table_add(addresses, member->address))
-            add_address(response, member, kind);
+            add_address(response, member, kind == MEMBERS_OF_NAME && members->count == 1);
     }
 }
 

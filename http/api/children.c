@@ -139,6 +139,7 @@ bool children_interest(struct request *request, struct waiter_interest *interest
     *interest = (struct waiter_interest){
         .kind = WAITER_CHILDREN,
         .supervisor = request_parameter(request, "supervisor"),
+        .service = request_parameter(request, "service"),
         .prefix = request_parameter(request, "prefix"),
         .node = request_parameter(request, "node"),
         .group = request_parameter(request, "group"),
@@ -147,8 +148,9 @@ bool children_interest(struct request *request, struct waiter_interest *interest
 }
 
 /* An empty list for a misspelt supervisor would pass every "all of them run". */
-static bool check_known(struct request *request, const char *supervisor)
+bool children_check_supervisor(struct request *request)
 {
+    const char *supervisor = request_parameter(request, "supervisor");
     if (supervisor == NULL) return true;
     bool known = state_supervisor(request_read_lock(request), supervisor) != NULL;
     request_read_unlock(request);
@@ -163,7 +165,7 @@ void children_list(struct request *request)
     bool first = true, room = true, fetch_failed = false;
     uint64_t index = 0;
 
-    if (!children_interest(request, &filter) || !check_known(request, filter.supervisor) ||
+    if (!children_interest(request, &filter) || !children_check_supervisor(request) ||
         !request_flag(request, "fetch_failed", &fetch_failed) || !list_open(&list, request))
         return;
     g_autofree char *after = g_strdup(list.after);
@@ -174,7 +176,8 @@ void children_list(struct request *request)
         scan.token = request->caller.rules;
         scan.state = request_read_lock(request);
         if (first) index = request->shown_index;
-        state_each_child(scan.state, after, scan_child, &scan);
+        if (filter.service == NULL) state_each_child(scan.state, after, scan_child, &scan);
+        else state_each_replica(scan.state, filter.service, after, scan_child, &scan);
         g_free(after);
         after = g_strdup(scan.last);
         request_read_unlock(request);
@@ -357,17 +360,24 @@ void children_reload(struct request *request)
     if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RELOAD, NULL, NULL);
 }
 
-void children_signal(struct request *request)
+char *children_read_signal(struct request *request)
 {
     message_autofree Brood__SignalRequest *body =
         request_decode(request, &brood__signal_request__descriptor);
-    if (body == NULL) return;
+    if (body == NULL) return NULL;
     if (body->signal == NULL) {
         response_problem(request, FAULT_INVALID, "/signal", "'signal' is missing");
     } else if (signal_from_name(body->signal) == 0) {
         response_problem(request, FAULT_INVALID, "/signal",
                          "there is no signal '%s'; give its name, such as SIGHUP", body->signal);
     } else {
-        act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, NULL, body->signal);
+        return g_steal_pointer(&body->signal);
     }
+    return NULL;
+}
+
+void children_signal(struct request *request)
+{
+    g_autofree char *signal = children_read_signal(request);
+    if (signal != NULL) act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, NULL, signal);
 }

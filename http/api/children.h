@@ -9,5 +9,10 @@ void children_respond_not_found(struct request *request, const char *name);
 /* Reads ?state into `*state`: a Brood__ChildState, or -1 for any. False after responding with a
  * problem. */
 bool children_parse_state(struct request *request, int *state);
+/* Responds with 404 and returns false if ?supervisor names one that does not exist. */
+bool children_check_supervisor(struct request *request);
+/* Reads a SignalRequest. Returns the name of a known signal, for g_free; or NULL after responding
+ * with a problem. */
+char *children_read_signal(struct request *request);
 
 #endif

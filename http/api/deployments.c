@@ -1,4 +1,5 @@
-/* deployments.c — /v1/deployments: list, read, pause, resume, abort, roll back. */
+/* deployments.c — /v1/deployments: list, read, pause, resume, promote, abort, roll back, restore.
+ */
 #include "http/api/deployments.h"
 #include "base/message.h"
 #include "http/api/handlers.h"
@@ -53,6 +54,7 @@ static Brood__Deployment *message_of(const struct state *state, const struct dep
         Brood__DeploymentStep *shown = message->children[i] =
             message_new(&brood__deployment_step__descriptor);
         shown->name = g_strdup(step->name);
+        shown->service = g_strdup(step_service(step));
         explain_step(state, step, shown);
         MESSAGE_SET(shown, action, step->action);
         MESSAGE_SET(shown, state, step->state);
@@ -256,31 +258,54 @@ static void request_done(struct request *request, struct apply_result *result)
     deployment_show(request, result->deployment, 0, respond, NULL);
 }
 
-static void write_request(struct request *request, Brood__DeploymentRequest__Kind kind)
+/* `body` may be NULL. */
+static void submit(struct request *request, Brood__DeploymentRequest__Kind kind,
+                   const Brood__RestartRequest *body)
 {
     Brood__DeploymentRequest command = BROOD__DEPLOYMENT_REQUEST__INIT;
-    if (!request_check_empty(request) || !read_number(request, &command.deployment)) return;
+    if (!read_number(request, &command.deployment)) return;
     command.kind = kind;
+    command.pace = body != NULL ? body->pace : NULL;
+    command.by = body != NULL ? body->by : NULL;
     request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &command),
                   request_done);
 }
 
+static void submit_with_body(struct request *request, Brood__DeploymentRequest__Kind kind)
+{
+    message_autofree Brood__RestartRequest *body =
+        request_decode(request, &brood__restart_request__descriptor);
+    if (body != NULL) submit(request, kind, body);
+}
+
 void deployments_pause(struct request *request)
 {
-    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE);
+    if (request_check_empty(request)) submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE, NULL);
 }
 
 void deployments_resume(struct request *request)
 {
-    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME);
+    if (request_check_empty(request))
+        submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME, NULL);
+}
+
+void deployments_promote(struct request *request)
+{
+    if (request_check_empty(request))
+        submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE, NULL);
 }
 
 void deployments_abort(struct request *request)
 {
-    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT);
+    if (request_check_empty(request)) submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT, NULL);
 }
 
 void deployments_rollback(struct request *request)
 {
-    write_request(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
+    submit_with_body(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
+}
+
+void deployments_restore(struct request *request)
+{
+    submit_with_body(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE);
 }

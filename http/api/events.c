@@ -146,8 +146,8 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
 static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
 {
     /* In the order of Event.Topic. */
-    static const char *const names[] = {"child",      "node", "cluster", "supervisor",
-                                        "deployment", "name", "token",   "blob"};
+    static const char *const names[] = {"child", "node",  "cluster", "supervisor", "deployment",
+                                        "name",  "token", "blob",    "service"};
 
     if (text == NULL || *text == '\0') {
         *topics = ~0u;
@@ -160,8 +160,8 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
             i++;
         if (i == G_N_ELEMENTS(names)) {
             return fault_set(fault, FAULT_INVALID, "/topic",
-                             "query parameter 'topic' takes child, node, cluster, supervisor, "
-                             "deployment, name, token and blob, not '%s'",
+                             "query parameter 'topic' takes child, service, node, cluster, "
+                             "supervisor, deployment, name, token and blob, not '%s'",
                              *word);
         }
         *topics |= 1u << i;

@@ -1,4 +1,5 @@
-/* groups.c — named sets of children: list, members with their places, join, leave. */
+/* groups.c — named sets of children: list, join, leave; and the members of a group or a name, by
+ * which discovery resolves both. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
@@ -67,11 +68,11 @@ void groups_list(struct request *request)
     list_respond(&list);
 }
 
-/* ------------------------------------------------------------------ one */
+/* ------------------------------------------------------------------ members */
 
 bool group_interest(struct request *request, struct waiter_interest *interest)
 {
-    *interest = (struct waiter_interest){.kind = WAITER_CHILDREN, .group = request->arguments[0]};
+    *interest = (struct waiter_interest){.kind = WAITER_GROUP, .group = request->arguments[0]};
     return children_parse_state(request, &interest->state);
 }
 
@@ -94,6 +95,33 @@ static bool scan_member(const struct child_record *child, void *data)
     return scan->found->len < scan->room;
 }
 
+static bool note_found(const struct child_record *child, void *found)
+{
+    (void)child;
+    *(bool *)found = true;
+    return false;
+}
+
+/* Also true while the replicas of a removed service are stopping. */
+static bool is_service(const struct state *state, const char *name)
+{
+    bool found = state_service(state, name) != NULL;
+    if (!found) state_each_replica(state, name, NULL, note_found, &found);
+    return found;
+}
+
+/* Adds the members, and responds. */
+static void respond_members(struct list *list, const GArray *members)
+{
+    for (guint i = 0; i < members->len && list_has_room(list); i++) {
+        const struct child_view *member = &g_array_index(members, struct child_view, i);
+        size_t size = 0;
+        g_autofree char *text = render_name_text(member->child, member->node, &size);
+        list_add(list, member->child->name, text, size);
+    }
+    list_respond(list);
+}
+
 void groups_get(struct request *request)
 {
     const char *group = request->arguments[0];
@@ -104,20 +132,78 @@ void groups_get(struct request *request)
     list_set_key(&list, "members", group);
     scan.room = list.limit + 1;
     scan.state = request_read_lock(request);
-    size_t members = state_member_count(scan.state, group);
-    state_each_member(scan.state, group, list.after, scan_member, &scan);
+    bool exists = state_member_count(scan.state, group) > 0 || is_service(scan.state, group);
+    state_each_member_or_replica(scan.state, group, list.after, scan_member, &scan);
     request_read_unlock(request);
-    for (guint i = 0; i < scan.found->len && list_has_room(&list); i++) {
-        const struct child_view *member = &g_array_index(scan.found, struct child_view, i);
-        size_t size = 0;
-        g_autofree char *text = render_name_text(member->child, member->node, &size);
-        list_add(&list, member->child->name, text, size);
-    }
-    if (members > 0) {
-        list_respond(&list);
+    if (exists) {
+        respond_members(&list, found);
     } else {
         list_clear(&list);
         response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);
+    }
+}
+
+/* What a name leads to. At most one field is set. */
+struct resolution {
+    const struct child_record *child;
+    const struct name_record *registered;
+    bool is_group;
+};
+
+/* Prefers whatever serves, so that a name stays available while its child is replaced by way of a
+ * surge replica, and while a child becomes a service or the reverse. */
+static struct resolution resolve(const struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child_serves(child)) return (struct resolution){.child = child};
+    if (child != NULL && child->spec->service == NULL) {
+        g_autofree char *surge_name = g_strconcat(name, SURGE_SUFFIX, NULL);
+        const struct child_record *surge = state_child(state, surge_name);
+        if (child_serves(surge) && surge->rare->surge) return (struct resolution){.child = surge};
+    }
+    if (is_service(state, name)) return (struct resolution){.is_group = true};
+    return (struct resolution){.child = child, .registered = state_name(state, name)};
+}
+
+/* Either interest includes every event by which the other would come to apply. */
+bool name_members_interest(struct request *request, struct waiter_interest *interest)
+{
+    const char *name = request->arguments[0];
+    bool is_group = resolve(request_read_lock(request), name).is_group;
+    request_read_unlock(request);
+    if (is_group) return group_interest(request, interest);
+    interest->kind = WAITER_NAME;
+    interest->name = name;
+    return true;
+}
+
+void names_members(struct request *request)
+{
+    const char *name = request->arguments[0];
+    g_autoptr(GArray) found = child_views_new();
+    struct scan scan = {.token = request->caller.rules, .found = found, .wanted = -1};
+    struct list list;
+    if (!list_open(&list, request)) return;
+    list_set_key(&list, "members", name);
+    scan.room = list.limit + 1;
+    scan.state = request_read_lock(request);
+    struct resolution to = resolve(scan.state, name);
+    bool exists = to.is_group || to.child != NULL || to.registered != NULL;
+    if (to.is_group) {
+        state_each_member_or_replica(scan.state, name, list.after, scan_member, &scan);
+    } else if (to.child != NULL && list.after == NULL) {
+        scan_member(to.child, &scan);
+    } else if (to.registered != NULL && list.after == NULL) {
+        size_t size = 0;
+        g_autofree char *text = render_external_name(to.registered, &size);
+        list_add(&list, name, text, size);
+    }
+    request_read_unlock(request);
+    if (exists) {
+        respond_members(&list, found);
+    } else {
+        list_clear(&list);
+        names_respond_not_found(request);
     }
 }
 

@@ -8,8 +8,8 @@ typedef void route_handler(struct request *request);
 typedef bool route_interest(struct request *request, struct waiter_interest *interest);
 
 /* groups.c */
-route_handler groups_list, groups_get, groups_join, groups_leave;
-route_interest groups_interest, group_interest;
+route_handler groups_list, groups_get, groups_join, groups_leave, names_members;
+route_interest groups_interest, group_interest, name_members_interest;
 
 /* supervisors.c */
 route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
@@ -19,17 +19,24 @@ route_handler children_list, children_get, children_put, children_create, childr
 route_handler children_start, children_stop, children_restart, children_move, children_signal;
 route_handler children_reload;
 route_interest children_interest, child_interest;
+/* services.c */
+route_handler services_list, services_get, services_patch, services_delete, services_start,
+    services_stop, services_restart, services_signal, services_reload, services_scale,
+    services_rollback, children_rollback;
+route_interest services_interest, service_interest;
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;
+/* Responds with 404 for the name in the path, and says so if it is a service's. */
+void names_respond_not_found(struct request *request);
 /* messages.c */
 route_handler names_send, names_call, groups_send, groups_call;
 /* manifests.c */
 route_handler manifests_apply;
 /* generations.c */
-route_handler generations_get;
+route_handler generations_get, revisions_get;
 /* deployments.c */
 route_handler deployments_list, deployments_get, deployments_pause, deployments_resume,
-    deployments_abort, deployments_rollback;
+    deployments_abort, deployments_rollback, deployments_promote, deployments_restore;
 route_interest deployments_interest, deployment_interest;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_drain, nodes_undrain,

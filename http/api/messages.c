@@ -415,7 +415,7 @@ static void to_one(struct request *request, bool call)
                          "'%s' is registered for what brood does not run, so it has no channel",
                          name);
     } else if (child == NULL) {
-        response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
+        names_respond_not_found(request);
     } else {
         delivery_start(delivery, one_finished);
     }
@@ -462,7 +462,15 @@ static void group_finished(struct delivery *delivery)
 struct scan {
     struct delivery *delivery;
     const struct state *state;
+    size_t members;
 };
+
+static bool count_member(const struct child_record *child, void *data)
+{
+    (void)child;
+    ((struct scan *)data)->members++;
+    return true;
+}
 
 static bool add_member(const struct child_record *child, void *data)
 {
@@ -483,16 +491,16 @@ static void to_group(struct request *request, bool call)
     struct scan scan = {.delivery = delivery_open(request, call)};
     if (scan.delivery == NULL) return;
     scan.state = request_read_lock(request);
-    size_t members = state_member_count(scan.state, group);
-    if (members <= LIMIT_CALL_MEMBERS)
-        state_each_member(scan.state, group, NULL, add_member, &scan);
+    state_each_member_or_replica(scan.state, group, NULL, count_member, &scan);
+    if (scan.members <= LIMIT_CALL_MEMBERS)
+        state_each_member_or_replica(scan.state, group, NULL, add_member, &scan);
     request_read_unlock(request);
-    if (members <= LIMIT_CALL_MEMBERS) {
+    if (scan.members <= LIMIT_CALL_MEMBERS) {
         delivery_start(scan.delivery, group_finished);
     } else {
         response_problem(request, FAULT_LIMIT, "",
                          "the group '%s' has %zu members; a message goes to at most %d at once",
-                         group, members, LIMIT_CALL_MEMBERS);
+                         group, scan.members, LIMIT_CALL_MEMBERS);
     }
 }
 

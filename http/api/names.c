@@ -7,6 +7,21 @@
 #include "http/response.h"
 #include "model/spec/spec.h"
 
+void names_respond_not_found(struct request *request)
+{
+    const char *name = request->arguments[0];
+    uint64_t index = request->shown_index;
+    bool is_service = state_service(request_read_lock(request), name) != NULL;
+    request_read_unlock(request);
+    request->shown_index = index; /* the name may have been taken since the caller looked */
+    if (is_service) {
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "'%s' is a service: name one of its replicas, or use it as a group", name);
+    } else {
+        response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
+    }
+}
+
 /* Takes ownership of the reference. */
 static void respond_external(struct request *request, unsigned status, struct name_record *record)
 {
@@ -29,7 +44,7 @@ static void respond_current(struct request *request, unsigned status)
 
     if (view.child != NULL) response_child(request, status, view, render_name);
     else if (record != NULL) respond_external(request, status, record);
-    else response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
+    else names_respond_not_found(request);
 }
 
 static bool is_external(struct request *request)
@@ -69,7 +84,7 @@ static void compare_fencing_token(struct request *request, struct operation *ope
         response_problem(request, FAULT_CONFLICT, "",
                          "brood does not run '%s', so that it has no fence", name);
     } else {
-        response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
+        names_respond_not_found(request);
     }
 }
 

@@ -10,6 +10,7 @@ TCase *routes_tests(void);
 TCase *waiters_tests(void);
 TCase *refusals_tests(void);
 TCase *resources_tests(void);
+TCase *services_tests(void);
 TCase *reading_tests(void);
 TCase *agents_tests(void);
 TCase *forwarding_tests(void);

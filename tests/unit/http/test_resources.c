@@ -283,8 +283,10 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
     ck_assert_str_eq(text_of(response->json, "supervisor_action"), "update");
     expect(200, "GET", "/v1/children/w-1", NULL);
     response = expect(200, "POST", "/v1/apply", less);
-    ck_assert_str_eq(text_of(response->json, "plan/0/action"), "none");
-    ck_assert_str_eq(text_of(response->json, "plan/1/action"), "delete");
+    ck_assert_str_eq(text_of(response->json, "plan/0/action"), "update");
+    ck_assert_double_eq(number_of(response->json, "plan/0/previous_count"), 2);
+    ck_assert_double_eq(number_of(response->json, "plan/0/count"), 1);
+    expect_problem("not_found", NULL, "GET", "/v1/children/w-1", NULL);
     expect_problem("precondition", NULL, "POST", "/v1/apply?if_index=1", good);
     expect_problem("invalid", NULL, "POST", "/v1/apply",
                    "{\"supervisor\":\"m\",\"strategy\":\"one_for_one\",\"children\":["

@@ -131,6 +131,32 @@ START_TEST(groups_count_when_they_are_known)
 }
 END_TEST
 
+START_TEST(a_replica_wakes_those_who_wait_for_its_service)
+{
+    static const struct waiter_groups no_groups = {.known = true};
+    const struct waiter_interest interests[] = {
+        {WAITER_SERVICES, .service = "web", .state = -1},
+        {WAITER_CHILDREN, .service = "web", .state = -1},
+        {WAITER_GROUP, .group = "web", .state = -1},
+    };
+    struct event replica = child_event(7, "web-1", 1, 2), other = child_event(7, "webmail", 1, 2);
+    ck_assert(waiter_interest_matches(&interests[_i], &replica, &no_groups));
+    ck_assert(!waiter_interest_matches(&interests[_i], &other, &no_groups));
+}
+END_TEST
+
+START_TEST(a_surge_replica_wakes_those_who_resolve_the_name_of_its_child)
+{
+    struct waiter *name = waits(WAITER_NAME, "web", 0);
+    struct event event = child_event(6, "web.next", 1, 2);
+    waiters_add(waiters, name);
+    waiters_add(waiters, waits(WAITER_CHILD, "web", 0));
+    notify(&event);
+    ck_assert_uint_eq(woken->len, 1);
+    ck_assert_ptr_eq(woken->pdata[0], name);
+}
+END_TEST
+
 START_TEST(assignments_wake_their_node)
 {
     struct waiter *agent = waits(WAITER_ASSIGNMENTS, "n1", 3);
@@ -232,6 +258,8 @@ TCase *waiters_tests(void)
     tcase_add_test(tests, an_event_that_is_known_already_wakes_nobody);
     tcase_add_test(tests, a_list_wakes_only_when_its_own_result_changed);
     tcase_add_test(tests, groups_count_when_they_are_known);
+    tcase_add_loop_test(tests, a_replica_wakes_those_who_wait_for_its_service, 0, 3);
+    tcase_add_test(tests, a_surge_replica_wakes_those_who_resolve_the_name_of_its_child);
     tcase_add_test(tests, assignments_wake_their_node);
     tcase_add_test(tests, counts_wake_supervisors_and_nodes);
     tcase_add_test(tests, a_revision_wakes_when_it_is_reached);

@@ -184,7 +184,7 @@ def a_manifest_makes_the_supervisor_that_it_names(cluster):
         plan = cluster.api("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
         expect_equal(
             [(step["name"], step["action"]) for step in plan],
-            [("web-0", "create"), ("web-1", "create")],
+            [("web", "create")],
             "the plan",
         )
         cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
@@ -215,12 +215,12 @@ def a_manifest_makes_the_supervisor_that_it_names(cluster):
     first, again = (cluster.api("POST", "/v1/apply", manifest, headers=once) for _ in range(2))
     expect_equal(
         [(step["name"], step["action"]) for step in first["plan"]],
-        [("web-0", "create"), ("web-1", "create")],
+        [("web", "create")],
         "the plan",
     )
     expect_equal(
         [(step["name"], step["action"]) for step in again["plan"]],
-        [("web-0", "none"), ("web-1", "none")],
+        [("web", "none")],
         "the plan of the same request again",
     )
     problem = cluster.api(

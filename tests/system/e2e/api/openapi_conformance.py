@@ -34,6 +34,11 @@ NOT_PROVOKED = {
 }
 
 
+def service_manifest(version, **update):
+    entry = {"name": "api", "count": 2, "reload": {"signal": "SIGCONT"}, "env": {"V": version}}
+    return {"owner": "git:api", "children": [SLEEP | entry], "update": {"stable_ms": 0, **update}}
+
+
 def furnish(api, cluster):
     """Creates what the examples speak of, and gives them the ids that the server has chosen."""
     blob = api("pushBlob", 201).json["sha256"]
@@ -58,6 +63,7 @@ def furnish(api, cluster):
         lambda: "heard" in cluster.get("/v1/children/web/logs").text,
         10 * cluster.slow,
     )
+    api("applyManifest", 200, service_manifest("1"), **RUNNING)
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
     ids = {
@@ -231,13 +237,61 @@ def deployments(api):
         api(name, 409, id=done)
     api("applyManifest", 412, if_plan=plan["plan_id"])
     api("applyManifest", 404, {"children": [SLEEP | {"name": "x", "supervisor": "nobody"}]})
-    exercise(api, "rollbackDeployment", 200, id=done)
     api(
         "applyManifest",
         409,
         {"children": [{"name": "broken", "command": ["/bin/false"]}], "update": {}},
         wait="running",
     )
+
+
+def follow(api, response, state="succeeded"):
+    """Waits until the deployment that a response names is in that state, and returns its id."""
+    number = response.json.get("deployment") or response.json["id"]
+    wait_until(
+        f"{number} is {state}",
+        lambda: api("getDeployment", 200, id=number).json["state"] == state,
+        30,
+    )
+    return number
+
+
+def releases(api):
+    api("rollbackService", 409)
+    first = api("listRevisions", 200).json["items"][0]["deployment"]
+    second = follow(api, api("applyManifest", 200, service_manifest("2", canary=1)), "paused")
+    api("restartService", 409)
+    api("resumeDeployment", 409, id=second)
+    follow(api, exercise(api, "promoteDeployment", 200, id=second))
+    api("promoteDeployment", 409, id=second)
+    follow(api, exercise(api, "rollbackDeployment", 200, id=second))
+    follow(api, exercise(api, "restoreDeployment", 200, id=second))
+    follow(api, exercise(api, "rollbackService", 200))
+    api("restoreDeployment", 409, id=first)
+    mixed = follow(api, api("applyManifest", 200, service_manifest("3", canary=1)), "paused")
+    api("abortDeployment", 200, id=mixed)
+    api("updateService", 409)
+    api("applyManifest", 200, service_manifest("3"), **RUNNING)
+    api("rollbackChild", 409, name="api-0")
+    for description in ("one", "two"):
+        entry = SLEEP | {"name": "plain", "description": description}
+        api("applyManifest", 200, {"children": [entry]}, **RUNNING)
+    follow(api, exercise(api, "rollbackChild", 200, name="plain"))
+
+
+def services(api):
+    api("deleteChild", 409, name="api-0")
+    api("putChild", 201, NOWHERE, name="api-2")
+    api("scaleService", 409, {"count": 3})
+    follow(api, exercise(api, "scaleService", 200, {"count": 1}))
+    for name in ("updateService", "restartService"):
+        follow(api, exercise(api, name, 200))
+    for name in ("reloadService", "signalService", "stopService"):
+        exercise(api, name, 200)
+    for name in ("reloadService", "signalService"):
+        api(name, 409)
+    exercise(api, "startService", 200)
+    exercise(api, "deleteService", 202)
 
 
 def children(api):
@@ -385,6 +439,8 @@ def every_operation_parameter_example_and_error_of_openapi_is_as_described(clust
             messages,
             names_and_groups,
             deployments,
+            releases,
+            services,
             children,
             removals,
             nodes,

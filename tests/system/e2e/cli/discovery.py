@@ -35,7 +35,6 @@ def replicas(name, count, **fields):
         "count": count,
         "command": ["/bin/sleep", "600"],
         "ports": {"http": 0},
-        "groups": [name],
         **fields,
     }
 
@@ -108,7 +107,7 @@ def check_transport(resolver):
 def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     cluster.apply(
         [
-            replicas("web", 2),
+            replicas("web", 2, groups=["web"]),
             replicas("many", MANY),
             replicas("slow", 1, groups=["web"], ready={"type": "notify", "timeout_ms": 600000}),
         ]
@@ -139,6 +138,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
         ("six.brood AAAA", ["2001:db8::1"]),
         ("outside.brood", ["db.example.com."]),
         ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")),
+        ("_http._tcp.web.name.brood SRV", services("web-0", "web-1")),
         ("outside.brood SRV", ["1 1 5432 db.example.com."]),
     ):
         expect_equal(resolver.records(question), wanted, question)
@@ -151,7 +151,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
         ("_tcp.web.brood", empty),
         ("group.brood", empty),
         ("_no._tcp.web.brood SRV", empty),
-        ("web.name.brood", "NXDOMAIN.*SOA"),
+        ("web-0.group.brood", "NXDOMAIN.*SOA"),
         ("example.com", "REFUSED"),
         ("web.brood +edns=1 +noednsneg", "BADVERS"),
         ("web.brood +opcode=update", "NOTIMP"),
@@ -168,6 +168,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     )
     narrow.expect("web-0.name.brood", "ANSWER: 1")
     narrow.expect("many-0.brood", "REFUSED")
+    narrow.expect("many.name.brood", "REFUSED")
     narrow.expect("many.group.brood", "ANSWER: 0")
     check_transport(resolver)
 
@@ -252,6 +253,28 @@ def dns_and_templates_keep_their_view_through_an_outage(cluster):
     unchanged()
     cluster.api("POST", "/v1/children/web-1/stop")
     wait_until("it follows again", lambda: file.read_text() == "web-0 ", 20 * cluster.slow)
+
+
+@scenario(closed=True, servers=1, agents=1, lease_ms=30000)
+def dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start_first(cluster):
+    def release(version):
+        fields = {"env": {"V": version}, "ready": {"stable_ms": 300}, "start_first": True}
+        child = {"name": "plain", "command": ["/bin/sleep", "600"], **fields}
+        entries = [child, replicas("web", 1, **fields)]
+        made = cluster.apply(entries, update={"stable_ms": 0, "max_parallel": 0})
+        return lambda: (
+            cluster.api("GET", f"/v1/deployments/{made['deployment']}")["state"] == "succeeded"
+        )
+
+    def resolve_both():
+        gaps.extend(name for name in ("plain", "web") if not resolver.records(f"{name}.brood"))
+        return True
+
+    wait_until("the first release has succeeded", release("1"), 30 * cluster.slow)
+    resolver, gaps = Resolver(cluster, cluster.port + 53), []
+    succeeded = release("2")
+    wait_until("the second one has too", lambda: resolve_both() and succeeded(), 30 * cluster.slow)
+    expect_equal(gaps, [], "names that had no address for a moment")
 
 
 TEMPLATE = """{{{{
@@ -353,11 +376,9 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         "--once without servers",
     )
     cluster.start()
-    cluster.api("DELETE", "/v1/children/web-0", status=202)
+    cluster.api("POST", "/v1/children/web-0/stop")
     told("web-1@n1 5")
     expect_equal(writer.log_text().count("wrote"), writes + 1, "the outage itself changed nothing")
-    cluster.put(
-        {key: value for key, value in replicas("web-1", 1, groups=[]).items() if key != "count"}
-    )
+    cluster.api("DELETE", "/v1/services/web", status=202)
     told("nobody")
     expect_equal(writer.stop(), 0, "its exit code")

@@ -24,25 +24,29 @@ ALLOWED = {
     "read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
         GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
-        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}""",
+        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services""",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
-        GET children/{name}/generations, GET deployments/{id}""",
+        GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
+        GET services/{name}, GET services/{name}/revisions""",
     "read operate admin": "GET /metrics, GET blobs",
     "elsewhere here admin": "PUT blobs/{sha256}",
     "operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
         POST children/{name}/signal, POST groups/{group}/messages, POST groups/{group}/call,
-        POST children/{name}/reload""",
+        POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
+        POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload""",
     "operate admin": "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
-        POST deployments/{id}/rollback""",
+        POST deployments/{id}/rollback, POST deployments/{id}/promote,
+        POST deployments/{id}/restore, POST children/{name}/rollback, PATCH services/{name},
+        DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback""",
     "admin": """
         PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
@@ -97,7 +101,8 @@ def node_holder(cluster, node):
 
 
 def example(route, operation, names):
-    """A path and a body that concern the child `web` of the supervisor `shop`, or the node `n1`."""
+    """A path and a body that concern the child `web` or the service `api` of the supervisor `shop`,
+    or the node `n1`."""
     method, pattern = route["method"], route["path"]
     path = re.sub(r"(\w*)/\{\w+\}", lambda found: f"{found[1]}/{names[found[1]]}", pattern)
     if pattern == "/v1/names/{name}" and method != "GET":
@@ -119,9 +124,8 @@ def example(route, operation, names):
 @scenario(closed=True, agents=0, seconds=120)
 def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
-    deployment = cluster.apply([dict(SPEC, name="web", groups=["front"])], supervisor="shop")[
-        "deployment"
-    ]
+    entries = [dict(SPEC, name="web", groups=["front"]), dict(SPEC, name="api", count=1)]
+    deployment = cluster.apply(entries, supervisor="shop")["deployment"]
     callers = {
         "none": bearer(None),
         "read": holder(cluster, "read", "read all"),
@@ -140,6 +144,7 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     }
     names = {
         "children": "web",
+        "services": "api",
         "names": "web",
         "members": "web",
         "supervisors": "shop",
@@ -426,6 +431,54 @@ def check_keys(cluster, shop):
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), **key)
 
 
+def check_services(cluster, shop):
+    """A service is found as a group of its name, so neither may be used to take the other's
+    traffic."""
+    cluster.apply(
+        [dict(SPEC, name="cards", count=2, meta={"a": "confidential"})], supervisor="bank"
+    )
+    till = {"supervisor": "shop", "children": [dict(SPEC, name="till", count=1)]}
+    cluster.api("POST", "/v1/apply", till, headers=shop)
+    for path, key, wanted in (
+        ("/v1/services", "items", ["till"]),
+        ("/v1/children?service=cards", "items", []),
+        ("/v1/groups/cards", "members", []),
+        ("/v1/names/till/members", "members", ["till-0"]),
+    ):
+        found = cluster.api("GET", path, headers=shop)[key]
+        expect_equal([item["name"] for item in found], wanted, path)
+    events = cluster.get("/v1/events?topic=service&follow=false", headers=shop).text
+    expect('"till"' in events and "cards" not in events, f"its events: {events}")
+
+    namesake = holder(cluster, "namesake", "deploy group:cards")
+    for who in (shop, namesake):
+        refused(cluster, who, "GET", "/v1/names/cards/members")
+        refused(cluster, who, "POST", "/v1/groups/cards/call", {})
+        refused(cluster, who, "PUT", "/v1/children/mole", dict(SPEC, groups=["cards"]))
+    refused(cluster, shop, "PUT", "/v1/groups/cards/members/web")
+    for name in ("vault", "cards"):
+        refused(
+            cluster,
+            shop,
+            "POST",
+            "/v1/apply",
+            dict(till, children=[dict(SPEC, name=name, count=1)]),
+        )
+
+    for user in ("root", USER):
+        cluster.apply([dict(SPEC, name="till", count=1, user=user)], supervisor="shop")
+        if user == "root":
+            refused(
+                cluster,
+                shop,
+                "PATCH",
+                "/v1/services/till",
+                {"secrets": {"LD_PRELOAD": "/x"}},
+                "'root'",
+            )
+    refused(cluster, shop, "POST", "/v1/services/till/rollback", {"revision": 2}, "'root'")
+
+
 def check_delegation(cluster):
     made = new_token(cluster, "lead", "admin prefix:shop-", ttl_ms=3600000)
     lead = bearer(made["secret"])
@@ -475,4 +528,5 @@ def a_token_for_one_scope_finds_no_way_out_of_it(cluster):
     check_deployments(cluster, shop)
     check_idle_manifests(cluster, shop)
     check_keys(cluster, shop)
+    check_services(cluster, shop)
     check_delegation(cluster)

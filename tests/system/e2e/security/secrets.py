@@ -369,7 +369,7 @@ def a_write_keeps_the_secrets_that_it_leaves_out(cluster):
     slowly = {"max_parallel": 1, "stable_ms": 100000}
     first = cluster.apply(release, update=slowly)
     expect_equal(
-        [change["field"] for change in first["plan"][2]["diff"]],
+        [change["field"] for change in first["plan"][0]["diff"]],
         ["/secrets/A/set_at"],
         "what a diff shows",
     )

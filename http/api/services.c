@@ -1,0 +1,263 @@
+/* services.c — /v1/services: read, list, remove; requests to all replicas at once; and scale,
+ * restart, secrets and rollback, which a deployment carries out. */
+#include "http/api/services.h"
+#include "base/message.h"
+#include "http/api/children.h"
+#include "http/api/handlers.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/deployments/deployments.h"
+
+#include <string.h>
+
+#define SERVICE_REQUEST(KIND, ...)                                                                 \
+    ((Brood__ServiceRequest){.base = PROTOBUF_C_MESSAGE_INIT(&brood__service_request__descriptor), \
+                             .kind = BROOD__SERVICE_REQUEST__KIND__##KIND,                         \
+                             __VA_ARGS__})
+
+/* ------------------------------------------------------------------ one */
+
+bool service_interest(struct request *request, struct waiter_interest *interest)
+{
+    interest->kind = WAITER_SERVICES;
+    interest->service = request->arguments[0];
+    return true;
+}
+
+void services_respond_not_found(struct request *request, const char *name)
+{
+    uint64_t index = request->shown_index;
+    bool is_child = state_child(request_read_lock(request), name) != NULL;
+    request_read_unlock(request);
+    request->shown_index = index; /* the service may have been created since the caller looked */
+    response_problem(request, FAULT_NOT_FOUND, "", "there is no service '%s'%s", name,
+                     is_child ? ": it is the name of a child" : "");
+}
+
+static void respond_service(struct request *request, const Brood__Service *service)
+{
+    if (service == NULL) {
+        services_respond_not_found(request, request->arguments[0]);
+        return;
+    }
+    request->etag = service->modify_index;
+    response_message(request, MHD_HTTP_OK, &service->base);
+}
+
+void services_get(struct request *request)
+{
+    const struct state *state = request_read_lock(request);
+    const struct service_record *record = state_service(state, request->arguments[0]);
+    message_autofree Brood__Service *service =
+        record != NULL ? service_describe(state, record) : NULL;
+    request_read_unlock(request);
+    respond_service(request, service);
+}
+
+/* ------------------------------------------------------------------ all */
+
+bool services_interest(struct request *request, struct waiter_interest *interest)
+{
+    interest->kind = WAITER_SERVICES;
+    interest->supervisor = request_parameter(request, "supervisor");
+    return true;
+}
+
+struct search {
+    const Brood__Token *token;
+    const char *supervisor, *owner; /* NULL: any */
+    const struct service_record *found;
+};
+
+static bool find_match(const struct service_record *service, void *data)
+{
+    struct search *search = data;
+    if ((search->supervisor == NULL ||
+         strcmp(search->supervisor, service->spec->supervisor) == 0) &&
+        (search->owner == NULL || g_strcmp0(search->owner, service->spec->owner) == 0) &&
+        access_service(search->token, BROOD__RULE__RIGHT__READ, service, NULL))
+        search->found = service;
+    return search->found == NULL;
+}
+
+/* For message_free; NULL if there is no more. */
+static Brood__Service *describe_next(struct request *request, const char *after)
+{
+    struct search search = {.token = request->caller.rules,
+                            .supervisor = request_parameter(request, "supervisor"),
+                            .owner = request_parameter(request, "owner")};
+    const struct state *state = request_read_lock(request);
+    state_each_service(state, after, find_match, &search);
+    Brood__Service *service = search.found != NULL ? service_describe(state, search.found) : NULL;
+    request_read_unlock(request);
+    return service;
+}
+
+void services_each(struct request *request, const char *after, service_message_visitor visit,
+                   void *data)
+{
+    Brood__Service *service = describe_next(request, after);
+    uint64_t index = request->shown_index;
+    while (service != NULL) {
+        Brood__Service *next = visit(service, data) ? describe_next(request, service->name) : NULL;
+        message_free(service);
+        service = next;
+    }
+    request->shown_index = index; /* later changes may be missing from the first services */
+}
+
+static bool list_one(const Brood__Service *service, void *data)
+{
+    struct list *list = data;
+    if (!list_has_room(list)) return false;
+    list_add_message(list, service->name, &service->base);
+    return true;
+}
+
+void services_list(struct request *request)
+{
+    struct list list;
+    if (!children_check_supervisor(request) || !list_open(&list, request)) return;
+    services_each(request, list.after, list_one, &list);
+    list_respond(&list);
+}
+
+/* ------------------------------------------------------------------ all replicas at once */
+
+/* Adds the name and the condition of the HTTP request. */
+static void submit(struct request *request, Brood__ServiceRequest command, write_done done)
+{
+    Brood__Condition condition;
+    if (!request_condition(request, &condition, &command.condition)) return;
+    command.name = (char *)request->arguments[0];
+    request_write(request, COMMAND(SERVICE_REQUEST, .service_request = &command), done);
+}
+
+/* result->service is NULL after a repeated request whose service has been removed since. */
+static void action_done(struct request *request, struct apply_result *result)
+{
+    const struct state *state = request_read_lock(request);
+    message_autofree Brood__Service *service =
+        result->service != NULL ? service_describe(state, result->service) : NULL;
+    request_read_unlock(request);
+    request->shown_index = result->revision;
+    respond_service(request, service);
+}
+
+void services_start(struct request *request)
+{
+    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(START, ), action_done);
+}
+
+void services_stop(struct request *request)
+{
+    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(STOP, ), action_done);
+}
+
+void services_reload(struct request *request)
+{
+    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(RELOAD, ), action_done);
+}
+
+void services_signal(struct request *request)
+{
+    g_autofree char *signal = children_read_signal(request);
+    if (signal != NULL) submit(request, SERVICE_REQUEST(SIGNAL, .signal = signal), action_done);
+}
+
+static void delete_done(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, "delete");
+}
+
+void services_delete(struct request *request)
+{
+    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(REMOVE, ), delete_done);
+}
+
+/* ------------------------------------------------------------------ by a deployment */
+
+static void deployment_made(struct request *request, struct apply_result *result)
+{
+    g_autofree char *id =
+        result->deployment != 0 && !request->dry_run ? deployment_id(result->deployment) : NULL;
+    Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
+    response.name = (char *)request->arguments[0];
+    response.action = (char *)(result->changed || id != NULL ? "update" : "none");
+    response.deployment = id;
+    response_message(request, MHD_HTTP_OK, &response.base);
+}
+
+void services_scale(struct request *request)
+{
+    message_autofree Brood__ScaleRequest *body =
+        request_decode(request, &brood__scale_request__descriptor);
+    if (body == NULL) return;
+    submit(request,
+           SERVICE_REQUEST(SCALE, .has_count = body->has_count, .count = body->count,
+                           .pace = body->pace, .by = body->by),
+           deployment_made);
+}
+
+void services_restart(struct request *request)
+{
+    message_autofree Brood__RestartRequest *body =
+        request_decode(request, &brood__restart_request__descriptor);
+    if (body != NULL)
+        submit(request, SERVICE_REQUEST(RESTART, .pace = body->pace, .by = body->by),
+               deployment_made);
+}
+
+void services_patch(struct request *request)
+{
+    message_autofree Brood__ServicePatch *body =
+        request_decode(request, &brood__service_patch__descriptor);
+    if (body == NULL) return;
+    struct fault fault = {.code = FAULT_NONE};
+    message_autofree Brood__ChildSpec *spec = message_new(&brood__child_spec__descriptor);
+    spec->name = g_strdup(request->arguments[0]);
+    spec->secrets = g_steal_pointer(&body->secrets);
+    spec->n_secrets = body->n_secrets;
+    body->n_secrets = 0;
+    if (!spec_check_secrets(spec, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
+    spec_canonicalise(spec);
+    submit(request, SERVICE_REQUEST(SECRETS, .spec = spec, .by = body->by), deployment_made);
+}
+
+/* The command takes the name of a service or of a child, but each path is for one of them. */
+static void roll_back(struct request *request, bool of_service)
+{
+    const char *name = request->arguments[0];
+    message_autofree Brood__RollbackRequest *body =
+        request_decode(request, &brood__rollback_request__descriptor);
+    if (body == NULL) return;
+    bool is_service = state_service(request_read_lock(request), name) != NULL;
+    request_read_unlock(request);
+    if (body->has_revision && body->revision == 0) {
+        response_problem(request, FAULT_INVALID, "/revision", "'revision' must be at least 1");
+    } else if (of_service && !is_service) {
+        services_respond_not_found(request, name);
+    } else if (!of_service && is_service) {
+        children_respond_not_found(request, name);
+    } else {
+        submit(request,
+               SERVICE_REQUEST(ROLLBACK, .has_revision = body->has_revision,
+                               .revision = body->revision, .pace = body->pace, .by = body->by),
+               deployment_made);
+    }
+}
+
+void services_rollback(struct request *request)
+{
+    roll_back(request, true);
+}
+
+void children_rollback(struct request *request)
+{
+    roll_back(request, false);
+}
