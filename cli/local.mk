@@ -43,6 +43,7 @@ cli_libcli_a_SOURCES = \
 	cli/output/human.c cli/output/human.h \
 	cli/output/show.c cli/output/show.h \
 	cli/output/table.c cli/output/table.h \
+	cli/wait/drain_wait.c cli/wait/drain_wait.h \
 	cli/wait/job.c cli/wait/job.h \
 	cli/wait/log_follower.c cli/wait/log_follower.h \
 	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \

@@ -4,6 +4,7 @@
 #include "base/message.h"
 #include "base/random.h"
 #include "controlplane/decide/bad_nodes.h"
+#include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
@@ -445,6 +446,7 @@ static void on_tick(uv_timer_t *timer)
         reconciler_watch_nodes(loop->reconciler, state, loop->leases, clock_boot_ms(), commands);
         shared_state_unlock(loop->state);
         find_bad_nodes(loop, state, commands);
+        drain_deadlines_tick(state, clock_wall_ms(), commands);
         publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }

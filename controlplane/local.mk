@@ -32,6 +32,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/bootstrap.c controlplane/decide/bootstrap.h \
 	controlplane/decide/commands.c controlplane/decide/commands.h \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \
+	controlplane/decide/drain_deadlines.c controlplane/decide/drain_deadlines.h \
 	controlplane/decide/leases.c controlplane/decide/leases.h \
 	controlplane/decide/membership.c controlplane/decide/membership.h \
 	controlplane/decide/name_leases.c controlplane/decide/name_leases.h \
@@ -40,6 +41,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/reconciler.c controlplane/decide/reconciler.h \
 	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
+	controlplane/decide/spread.c controlplane/decide/spread.h \
 	controlplane/decide/terms_planner.c controlplane/decide/terms_planner.h \
 	controlplane/decide/tolerance.c controlplane/decide/tolerance.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \

@@ -806,6 +806,7 @@ paths:
       operationId: moveChild
       tags: ["children"]
       summary: "Move a child: stop it, then start it elsewhere"
+      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its present node cancels that. A replica of a per-node service cannot be moved (409)."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2167,6 +2168,7 @@ paths:
       operationId: drainNode
       tags: ["nodes"]
       summary: "Move a node’s children away"
+      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, which causes a `budget_overridden` event of the node. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2483,7 +2485,7 @@ paths:
       operationId: rebalance
       tags: ["nodes"]
       summary: "Move children until the nodes are balanced"
-      description: "Moves a few children at a time, never two from the same node. Constraints and preferences take priority over the strategy’s goal. `spread`: no node has clearly more than another, relative to its weight. `ring`: each child is on the node that its name hashes to. `binpack`: use as few nodes as possible. Children that are temporary, have the policy `hold` or are not running do not move. `dry_run` only lists the moves. A new leader continues the rebalance. The `rebalance_done` event and `rebalancing` in `GET /v1/cluster` show when it has finished."
+      description: "Moves a few children at a time, never two from the same node. Constraints and preferences take priority over the strategy’s goal. `spread`: the replicas of a service are spread over zones and nodes, and beyond that no node has clearly more than another, relative to its weight. `ring`: each child is on the node that its name hashes to. `binpack`: use as few nodes as possible. Children that are temporary, have the policy `hold` or are not running do not move, nor do the replicas of per-node services. Other replicas move within their availability budget. `dry_run` only lists the moves. A new leader continues the rebalance. The `rebalance_done` event and `rebalancing` in `GET /v1/cluster` show when it has finished."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3044,7 +3046,7 @@ components:
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision"]
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
@@ -3075,6 +3077,8 @@ components:
         failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
+        move_waits: {"type": "boolean", "description": "The replica is to move once the availability budget of its service allows it"}
+        move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is not heard"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
         handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
@@ -3279,7 +3283,7 @@ components:
         modify_index: {"type": "integer"}
     Node:
       type: object
-      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "lease_remaining_ms", "children", "version", "containment", "weight", "boot_id", "session", "create_index", "modify_index"]
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "drain_deadline_at", "lease_remaining_ms", "children", "version", "containment", "weight", "boot_id", "session", "create_index", "modify_index"]
       properties:
         name: {"type": "string"}
         id: {"type": "string"}
@@ -3291,6 +3295,7 @@ components:
         eligible: {"type": "boolean", "description": "The node can receive children"}
         penalty: {"type": "integer", "description": "Points for recent failures of children on this node, halved every two minutes"}
         set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or it was lost repeatedly: then it stays `eligible` for children that fit nowhere else, until its period ends or someone sets `eligible`"}
+        drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node’s drain, if it has one"}
         lease_remaining_ms: {"type": "integer", "description": "Only the leader tracks leases", "nullable": true}
         children: {"type": "integer"}
         version: {"type": "string"}
@@ -3442,7 +3447,7 @@ components:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "service", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden (by a node’s drain), handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -3620,7 +3625,8 @@ components:
       type: object
       additionalProperties: false
       properties:
-        deadline_ms: {"type": "integer", "description": "Time within which every child must have stopped"}
+        deadline_ms: {"type": "integer", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain stays in force"}
+        force: {"type": "boolean", "description": "Stop all replicas at once, regardless of availability budgets"}
     NodePatch:
       type: object
       additionalProperties: false

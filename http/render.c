@@ -199,6 +199,8 @@ char *render_child_text(const struct child_record *child, const struct node_reco
                                : child->handoff_state != NULL  ? "exported"
                                                                : NULL);
     message.handoff_reason = child->rare->handoff_error;
+    MESSAGE_SET(&message, move_waits, child->rare->move_waits);
+    message.move_waits_for = child->rare->move_waits_for;
     if (child->rare->reload_index != 0) message.reload = &reload;
     char *text = json_encode_text(&message.base, size);
     arena_end(&arena);
@@ -285,6 +287,8 @@ char *render_node(const struct node_record *node, const char *state_name, const 
         node->eligible && (!aside || node_is_flapping(node)) && !node->draining && !node->leaving;
     message.set_aside = aside;
     message.penalty = penalty;
+    message.has_drain_deadline_at = node->drain_until_ms != 0;
+    message.drain_deadline_at = node->drain_until_ms;
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;
     message.lease_remaining_ms = lease_remaining_ms;
     MESSAGE_SET(&message, children, (uint32_t)child_count);

@@ -26,6 +26,12 @@ const char *child_check_invariants(const struct child_record *child)
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child waits for artifacts that is not there, or is stopping";
+    if (child->rare->move_waits &&
+        (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
+        return "a child waits to be moved that is not there, or is leaving already";
+    if (child->rare->pinned_node != NULL && child->node != NULL &&
+        strcmp(child->rare->pinned_node, child->node) != 0)
+        return "a replica of a per-node service is on another node than its own";
     if (child->no_node_fits && child->state != BROOD__CHILD_STATE__PENDING)
         return "no node fits a child that is not pending";
     if (child->node == NULL) {

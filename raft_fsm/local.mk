@@ -31,6 +31,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/lease_settings.c \
 	raft_fsm/commands/manifest.c \
 	raft_fsm/commands/misplaced.c \
+	raft_fsm/commands/moves.c \
 	raft_fsm/commands/names.c \
 	raft_fsm/commands/nodes.c \
 	raft_fsm/commands/overlap.c \
@@ -60,6 +61,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/services/per_node.c \
 	raft_fsm/services/services.c raft_fsm/services/services.h \
 	raft_fsm/services/services_internal.h \
+	raft_fsm/services/waiting_moves.c raft_fsm/services/waiting_moves.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
 	raft_fsm/snapshot/snapshot_restore.c

@@ -81,6 +81,7 @@ struct state *state_new(void)
     state->groups = groups_new();
     state->blobs = blobs_new();
     state->services = services_new();
+    state->waiting_moves = waiting_moves_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
     state->tokens = tokens_new();
@@ -104,6 +105,7 @@ void state_free(struct state *state)
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
     blobs_free(state->blobs);
+    waiting_moves_free(state->waiting_moves);
     deployments_free(state->deployments);
     services_free(state->services);
     g_tree_unref(state->owned);
@@ -418,8 +420,8 @@ const char *node_unmet_constraint(const struct node_record *node, const Brood__C
     return NULL;
 }
 
-const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
-                               const char **constraint)
+static const char *find_refusal(const struct node_record *node, bool pinned,
+                                const Brood__ChildSpec *spec, const char **constraint)
 {
     if (constraint != NULL) *constraint = NULL;
     switch (node->state) {
@@ -429,13 +431,31 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
     default: return "lost";
     }
     if (node->leaving) return "leaving";
-    if (node->draining) return "draining";
-    if (!node->eligible) return "not eligible";
-    if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";
+    if (!pinned) {
+        if (node->draining) return "draining";
+        if (!node->eligible) return "not eligible";
+        if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";
+    }
     if (spec != NULL && node_is_too_old(node, spec_level(spec))) return REFUSAL_OLD_AGENT;
     const char *unmet = spec != NULL ? node_unmet_constraint(node, spec) : NULL;
     if (constraint != NULL) *constraint = unmet;
     return unmet != NULL ? "constraint not met" : NULL;
+}
+
+const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
+                               const char **constraint)
+{
+    return find_refusal(node, false, spec, constraint);
+}
+
+const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
+                               const Brood__ChildSpec *spec, const char **constraint)
+{
+    const char *pinned = child->rare->pinned_node;
+    if (pinned == NULL || strcmp(pinned, node->name) == 0)
+        return find_refusal(node, pinned != NULL, spec, constraint);
+    if (constraint != NULL) *constraint = NULL;
+    return "it belongs to another node";
 }
 
 void state_remember_key(struct state *state, struct idempotency *record)

@@ -174,6 +174,7 @@ struct node_record {
     uint32_t losses;         /* in quick succession */
     uint64_t lost_at_ms;     /* the last of them */
     uint64_t aside_until_ms; /* 0: it is not set aside for them */
+    uint64_t drain_until_ms; /* the deadline of its drain; 0: none */
     uint64_t session;
     uint64_t create_index, modify_index;
 };
@@ -331,6 +332,11 @@ const char *state_node_state_name(const struct state *state, const struct node_r
  * not NULL) is its text, borrowed from the spec. */
 const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
                                const char **constraint);
+
+/* The same for a particular child. A replica of a per-node service is refused by all nodes but its
+ * own, which takes it even while it is draining, not eligible or set aside. */
+const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
+                               const Brood__ChildSpec *spec, const char **constraint);
 
 #define REFUSAL_OLD_AGENT "its agent is too old for this spec"
 /* Whether its agent would ignore a part of a spec of that level. */

@@ -7,6 +7,7 @@
 #include "raft_fsm/era.h"
 #include "raft_fsm/penalties.h"
 #include "raft_fsm/records.h"
+#include "raft_fsm/services/waiting_moves.h"
 #include "raft_fsm/state.h"
 
 #define PROPOSERS_MAX 32 /* runs of servers whose last sequence is remembered */
@@ -109,6 +110,7 @@ struct state {
     GTree *owned; /* the records of children that have an owner, by owner and name */
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
+    struct waiting_moves *waiting_moves;
     struct events *events;
     struct string_cache *strings; /* of children and events */
     struct tokens *tokens;

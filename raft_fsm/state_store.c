@@ -52,8 +52,8 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
                             GSIZE_TO_POINTER(count));
 }
 
-/* Updates the counters and the index of owners for one child, and marks a restart of siblings as
- * able to advance. */
+/* Updates the counters and the indexes of owners and waiting moves for one child, and marks a
+ * restart of siblings as able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
                         const struct child_record *child, bool one_more)
 {
@@ -62,6 +62,8 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
     if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
     else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
+    if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
+    else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
@@ -241,6 +243,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
     touch_places(state, old, next);
     note_departure(state, old, next);
     workloads_note_child(state, old, next);
+    waiting_moves_note_child(state->waiting_moves, old, next);
     deployments_note_child(state, old, next);
     state_load_child(state, next);
 }
@@ -255,6 +258,7 @@ void state_remove_child(struct state *state, const char *name)
     state->specs_index = state->revision;
     add_child_event(state, "removed", old, NULL, NULL);
     note_departure(state, old, NULL);
+    waiting_moves_note_child(state->waiting_moves, old, NULL);
     deployments_note_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);

@@ -1,23 +1,24 @@
 /* nodes, nodes set, nodes rm, nodes confirm-dead, drain, undrain, rebalance: list the nodes;
  * change, remove or empty one; spread the children evenly. */
+#include "base/message.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
+#include "cli/wait/drain_wait.h"
 #include "cli/wait/wait.h"
 #include "model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 
-#define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
 #define NO_WEIGHT G_MININT
 
 static struct {
-    bool wait, no_wait, dry_run, eligible;
-    int64_t timeout_ms;
+    bool wait, no_wait, dry_run, eligible, force;
+    int64_t timeout_ms; /* -1: not given */
     char **labels, *policy, *reason;
     int weight;
     int64_t deadline_ms; /* -1: not given */
-} options = {.deadline_ms = -1, .timeout_ms = TIMEOUT_DEFAULT_MS, .weight = NO_WEIGHT};
+} options = {.deadline_ms = -1, .timeout_ms = -1, .weight = NO_WEIGHT};
 
 static void cell_lease(struct table *table, const cJSON *remaining_ms)
 {
@@ -59,10 +60,13 @@ const struct command nodes_command = {
 
 static const struct cli_option drain_options[] = {
     {"deadline", 0, OPTION_DURATION(&options.deadline_ms),
-     "Kill children that have not stopped within this time"},
+     "Empty the node within this time, regardless of availability budgets and stop timeouts"},
+    {"force", 0, OPTION_FLAG(&options.force),
+     "Stop all replicas at once, regardless of availability budgets"},
     {"wait", 'w', OPTION_FLAG(&options.wait), "Wait until the node is empty (default)"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
-    {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait (default: 5m)"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait (default: 5m, plus the deadline)"},
     {0},
 };
 
@@ -97,35 +101,33 @@ static int run_drain(const struct invocation *call)
 {
     struct api *api = call->api;
     const char *name = call->arguments[0];
-    g_autofree char *body =
-        options.deadline_ms < 0
-            ? NULL
-            : g_strdup_printf("{\"deadline_ms\":%" G_GINT64_FORMAT "}", options.deadline_ms);
+    Brood__DrainRequest drain = BROOD__DRAIN_REQUEST__INIT;
+    if (options.deadline_ms >= 0) MESSAGE_SET(&drain, deadline_ms, options.deadline_ms);
+    MESSAGE_SET(&drain, force, options.force);
+    g_autofree char *body = json_encode_text(&drain.base, NULL);
     g_autofree char *there = api_path("/v1/children?node=", name, "");
     g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
     g_auto(api_response) children = {0}, response = {0};
     struct api_request request = {.method = "POST", .path = path, .body = body};
-    int exit_code = EXIT_DONE;
-    if (!pages_get(api, there, 0, 0, &children)) {
-        exit_code = api_fail(&children);
-    } else if (!api_send(api, &request, &response) ||
-               (!options.no_wait &&
-                !wait_node(api, name, "drained", options.timeout_ms, &response))) {
-        exit_code = api_fail(&response);
-    } else {
-        print_node(name, &response);
-        fflush(stdout);
-        if (!options.no_wait) exit_code = name_unplaced(api, pages_items(&children));
-    }
-    return exit_code;
+    if (!pages_get(api, there, 0, 0, &children)) return api_fail(&children);
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    if (options.no_wait) drain_print_overrides(api, name, &children.index);
+    else if (!drain_wait(api, name, children.index, options.timeout_ms, &response))
+        return api_fail(&response);
+    print_node(name, &response);
+    fflush(stdout);
+    return options.no_wait ? EXIT_DONE : name_unplaced(api, pages_items(&children));
 }
 
 const struct command drain_command = {
     .name = "drain",
     .summary = "Move all children off a node",
     .usage = "NODE [OPTION...]",
-    .description = "Moves all children off a node and places none there until 'brood undrain'.\n"
-                   "If a child fits on no other node, prints its name and exits with 5.",
+    .description =
+        "Moves all children off a node and places none there until 'brood undrain'.\n"
+        "The replicas of a service move only as fast as its availability budget allows.\n"
+        "Exits with 5 if a child fits on no other node, and with 4 if a replica waits\n"
+        "for a peer that has failed. The drain stays in force in both cases.",
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,
@@ -290,7 +292,8 @@ static void print_moves(const cJSON *plan)
 {
     const cJSON *moves = json_member(plan, "moves");
     if (cJSON_GetArraySize(moves) == 0) {
-        printf("the nodes are even: nothing is to be moved\n");
+        puts(json_true(plan, "complete") ? "the nodes are even: nothing is to be moved"
+                                         : "no move so far; a rebalance examines more children");
         return;
     }
     show_table(columns_table(move_columns, moves));
@@ -337,8 +340,9 @@ const struct command rebalance_command = {
     .usage = "[OPTION...]",
     .description =
         "Moves children, a few at a time, until each node's share matches its weight and\n"
-        "each child with the 'ring' strategy is on the node it hashes to. Placement\n"
-        "constraints are always respected.\n\n"
+        "each child with the 'ring' strategy is on the node it hashes to. The replicas of\n"
+        "a service are spread over zones and nodes first. Placement constraints and\n"
+        "availability budgets are always respected.\n\n"
         "  brood rebalance --dry-run",
     .options = {rebalance_options},
     .run = run_rebalance,

@@ -25,6 +25,7 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
     }
     if (json_number(child, "running_generation") > 0) /* not yet what its spec says */
         return json_is(child, "failure", "bad_artifact") ? WAIT_NEVER : WAIT_ON;
+    if (goal == WAIT_MOVED && json_true(child, "move_waits")) return WAIT_ON;
     if (json_is(child, "state", "running") && !stays_down) {
         /* A child in hand-off is about to move. */
         return json_is(child, "handoff", "asked") ? WAIT_ON : WAIT_REACHED;
@@ -209,21 +210,5 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct api
         if (own == WAIT_OWN_NONE && now_ms >= deadline_ms) return give_up(name, response);
         if (wait_is_unplaced(child) && now_ms >= wait->place_deadline_ms)
             return give_up(name, response);
-    }
-}
-
-bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
-               struct api_response *response)
-{
-    g_autofree char *path = api_path("/v1/nodes/", name, "");
-    int64_t deadline_ms = monotonic_ms() + timeout_ms;
-    for (uint64_t index = 0;; index = response->index) {
-        if (!wait_for_change(api, path, index, deadline_ms, response)) return false;
-        if (response->status == 404) return false;
-        if (json_is(response->json, "state", state)) return true;
-        if (monotonic_ms() >= deadline_ms) {
-            g_autofree char *present = wait_describe(name, response->json);
-            return conclude(response, EXIT_TIMED_OUT, g_strdup_printf("timed out: %s", present));
-        }
     }
 }

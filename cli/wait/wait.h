@@ -1,4 +1,4 @@
-/* wait.h — waits until a child, or a node, reaches the requested state. */
+/* wait.h — waits until a child reaches the requested state. */
 #ifndef BROOD_CLI_WAIT_WAIT_H
 #define BROOD_CLI_WAIT_WAIT_H
 
@@ -79,8 +79,5 @@ bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t 
  * message when it is not EXIT_DONE; `wait->seen` is what it has seen. */
 bool wait_child(struct api *api, const char *name, struct wait *wait,
                 struct api_response *response);
-/* Until a node has the state. */
-bool wait_node(struct api *api, const char *name, const char *state, int64_t timeout_ms,
-               struct api_response *response);
 
 #endif

@@ -11,7 +11,8 @@
 
 struct moving {
     char *name, *from;
-    uint64_t since_ms;
+    uint64_t since_ms; /* when it began, after any wait */
+    bool waits;        /* for its availability budget */
 };
 
 struct rebalance {
@@ -20,7 +21,10 @@ struct rebalance {
     GPtrArray *moving;      /* struct moving * */
     char *after;            /* where the next search resumes; NULL: a new pass */
     bool any;               /* this pass has found something to move */
+    bool searched;          /* the last search found nothing more to move */
     GHashTable *tried;      /* names: each is moved once at most, whatever comes of it */
+    guint under_way;        /* of `moving`: those that do not wait */
+    uint64_t moved_ms;      /* when one was last under way */
 };
 
 static void moving_free(void *data)
@@ -45,7 +49,7 @@ static void reset(struct rebalance *rebalance, uint64_t request_index)
     g_queue_clear_full(&rebalance->queue, message_free);
     g_clear_pointer(&rebalance->after, g_free);
     rebalance->request_index = request_index;
-    rebalance->any = false;
+    rebalance->any = rebalance->searched = false;
     g_hash_table_remove_all(rebalance->tried);
 }
 
@@ -81,17 +85,28 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
 
 static void drop_finished(struct rebalance *rebalance, const struct state *state, uint64_t now_ms)
 {
-    for (guint i = 0; i < rebalance->moving->len;)
-        if (is_over(state, g_ptr_array_index(rebalance->moving, i), now_ms))
+    rebalance->under_way = 0;
+    for (guint i = 0; i < rebalance->moving->len;) {
+        struct moving *moving = g_ptr_array_index(rebalance->moving, i);
+        const struct child_record *child = state_child(state, moving->name);
+        if (moving->waits) moving->since_ms = now_ms;
+        moving->waits = child != NULL && child->rare->move_waits;
+        if (moving->waits ? now_ms - rebalance->moved_ms > MOVE_MAX_MS
+                          : is_over(state, moving, now_ms)) {
             g_ptr_array_remove_index(rebalance->moving, i);
-        else i++;
+            continue;
+        }
+        rebalance->under_way += !moving->waits;
+        i++;
+    }
+    if (rebalance->under_way > 0) rebalance->moved_ms = now_ms;
 }
 
 static bool is_busy(const struct rebalance *rebalance, const char *from)
 {
     for (guint i = 0; i < rebalance->moving->len; i++) {
         const struct moving *moving = g_ptr_array_index(rebalance->moving, i);
-        if (strcmp(moving->from, from) == 0) return true;
+        if (!moving->waits && strcmp(moving->from, from) == 0) return true;
     }
     return false;
 }
@@ -111,13 +126,15 @@ static void begin(struct rebalance *rebalance, const struct child_record *child,
     *moving = (struct moving){
         .name = g_strdup(move->name), .from = g_strdup(move->from), .since_ms = now_ms};
     g_ptr_array_add(rebalance->moving, moving);
+    rebalance->under_way += 1;
+    rebalance->moved_ms = now_ms;
 }
 
 static void begin_moves(struct rebalance *rebalance, const struct state *state, uint64_t now_ms,
                         GPtrArray *commands)
 {
     for (GList *at = rebalance->queue.head, *next = NULL;
-         at != NULL && rebalance->moving->len < REBALANCE_IN_FLIGHT; at = next) {
+         at != NULL && rebalance->under_way < REBALANCE_IN_FLIGHT; at = next) {
         Brood__Move *move = at->data;
         next = at->next;
         if (is_busy(rebalance, move->from)) continue;
@@ -156,8 +173,9 @@ void rebalance_tick(struct rebalance *rebalance, const struct state *state, uint
     if (request_index == 0) return;
     drop_finished(rebalance, state, now_ms);
     if (g_queue_is_empty(&rebalance->queue)) {
-        if (rebalance->moving->len > 0) return;
-        if (!refill_queue(rebalance, state)) {
+        if (rebalance->under_way > 0 || (rebalance->searched && rebalance->moving->len > 0)) return;
+        rebalance->searched = !refill_queue(rebalance, state);
+        if (rebalance->searched && rebalance->moving->len == 0) {
             Brood__Rebalance *end =
                 commands_add(commands, BROOD__COMMAND__KIND_REBALANCE)->rebalance;
             MESSAGE_SET(end, done, true);

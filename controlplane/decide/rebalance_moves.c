@@ -2,8 +2,10 @@
 #include "base/message.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
+#include "controlplane/decide/spread.h"
 #include "model/arena.h"
 #include "model/limits.h"
+#include "raft_fsm/services/waiting_moves.h"
 #include <string.h>
 
 /* The most node checks for constrained children in one search: a few milliseconds of the loop
@@ -23,6 +25,10 @@ struct search {
     GPtrArray *places;   /* struct place *, in the order of names */
     GHashTable *by_name; /* the same */
     GHashTable *moved;   /* names that have a move */
+    GHashTable *spreads; /* see spreads_new; with the moves found so far */
+    /* The fewest replicas of `fewest_of` in any zone, and on any node, that takes children. */
+    struct peers fewest;
+    const struct spread *fewest_of; /* NULL after a move */
     struct rebalance_moves *result;
     GHashTable *but; /* names that are left alone; NULL: none */
     size_t limit, comparisons;
@@ -48,7 +54,7 @@ static bool add_place(const struct node_record *node, void *data)
 
 bool rebalance_is_leaving(const struct child_record *child)
 {
-    return child->want_down || child->rare->handoff_index != 0;
+    return child->want_down || child->rare->handoff_index != 0 || child->rare->move_waits;
 }
 
 /* One that is being moved counts where it goes. */
@@ -65,9 +71,16 @@ static bool count_moving(const struct child_record *child, void *data)
     return true;
 }
 
+/* The assignment of a child whose move waits may be of any age, so these are found separately. */
+static bool count_begun(const struct child_record *child, void *data)
+{
+    return child->rare->move_waits || count_moving(child, data);
+}
+
 bool rebalance_may_move(const struct child_record *child)
 {
     return child->node != NULL && !rebalance_is_leaving(child) &&
+           child->rare->pinned_node == NULL && !child->rare->surge &&
            child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !child->held &&
@@ -76,7 +89,7 @@ bool rebalance_may_move(const struct child_record *child)
 
 static bool is_movable(const struct search *search, const struct child_record *child)
 {
-    return rebalance_may_move(child) &&
+    return rebalance_may_move(child) && !state_node(search->state, child->node)->draining &&
            (search->but == NULL || !g_hash_table_contains(search->but, child->name));
 }
 
@@ -100,7 +113,8 @@ struct mover {
     const Brood__ChildSpec *spec; /* NULL: nothing about its placement */
     Brood__Placement__Strategy strategy;
     GHashTable *apart;
-    bool only_fit; /* evenness alone is no reason yet */
+    struct spread *spread; /* of its service, without itself; NULL: it is not spread */
+    bool only_fit;         /* evenness alone is no reason yet */
 };
 
 /* How many of the child's preferences the node meets; -1 if it breaks a constraint. */
@@ -144,12 +158,22 @@ static int compare_load(const struct place *a, size_t more_a, const struct place
     return left < right ? -1 : left > right;
 }
 
+/* Negative: `a` has fewer of the child's peers. */
+static int compare_peers(const struct mover *mover, const struct place *a, const struct place *b)
+{
+    if (mover->spread == NULL) return 0;
+    return peers_compare(spread_peers(mover->spread, a->node),
+                         spread_peers(mover->spread, b->node));
+}
+
 /* Whether `to` is strictly better than `from`. Only such moves are made, so a rebalance
  * terminates. */
 static bool improves(const struct mover *mover, const struct place *from, const struct place *to)
 {
     int was = fitness(mover, from), would_be = fitness(mover, to);
     if (would_be != was) return would_be > was;
+    int crowding = compare_peers(mover, to, from);
+    if (crowding != 0) return crowding < 0;
     switch (mover->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
         return scheduler_ring_score(mover->child->name, to->node) >
@@ -163,6 +187,8 @@ static bool is_better(const struct mover *mover, const struct place *a, const st
 {
     int left = fitness(mover, a), right = fitness(mover, b);
     if (left != right) return left > right;
+    int crowding = compare_peers(mover, a, b);
+    if (crowding != 0) return crowding < 0;
     switch (mover->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
         return scheduler_ring_score(mover->child->name, a->node) >
@@ -196,6 +222,7 @@ static void add_move(struct search *search, const struct child_record *child, st
     from->children -= 1;
     to->children += 1;
     g_hash_table_add(search->moved, child->name);
+    search->fewest_of = NULL;
 }
 
 /* True when a move was found for it. */
@@ -211,7 +238,11 @@ static bool try_child(struct search *search, const struct child_record *child, s
         if (mover.spec->placement != NULL) mover.strategy = mover.spec->placement->strategy;
     }
     if (child->spec->apart) mover.apart = state_apart_nodes(search->state, child->name, mover.spec);
+    if (child->spec->service != NULL && mover.strategy == BROOD__PLACEMENT__STRATEGY__SPREAD)
+        mover.spread = spreads_get(search->spreads, search->state, child->spec->service);
+    if (mover.spread != NULL) spread_add(mover.spread, from->node, -1);
     struct place *to = find_target(search, &mover, from);
+    if (mover.spread != NULL) spread_add(mover.spread, (to != NULL ? to : from)->node, 1);
     if (to != NULL) add_move(search, child, from, to);
     if (mover.apart != NULL) g_hash_table_unref(mover.apart);
     arena_end(&arena);
@@ -225,13 +256,56 @@ static bool is_full(const struct search *search)
     return search->result->moves->len >= search->limit;
 }
 
-/* Moves children with placement rules to the nodes that suit them better. */
-static bool visit_constrained(const struct child_record *child, void *data)
+/* Whether more than the load decides about its node. */
+static bool is_particular(const struct child_record *child)
+{
+    return child->spec->constrained || child->spec->service != NULL;
+}
+
+static void find_fewest(struct search *search, const struct spread *spread)
+{
+    search->fewest_of = spread;
+    size_t in_zone = SIZE_MAX;
+    struct peers on_node = {.on_node = UINT32_MAX, .weight = 1};
+    search->comparisons += search->places->len;
+    for (guint i = 0; i < search->places->len; i++) {
+        const struct node_record *node = ((const struct place *)search->places->pdata[i])->node;
+        if (state_node_refuses(node, NULL, NULL) != NULL || node_is_flapping(node)) continue;
+        struct peers peers = spread_peers(spread, node);
+        in_zone = MIN(in_zone, peers.in_zone);
+        peers.in_zone = 0;
+        if (peers_compare(peers, on_node) < 0) on_node = peers;
+    }
+    search->fewest = on_node;
+    search->fewest.in_zone = in_zone;
+}
+
+/* Could another node have fewer of the replica's peers? It spares the replicas of a service that is
+ * well spread a look at every node. */
+static bool may_be_crowded(struct search *search, const struct child_record *replica)
+{
+    const struct spread *spread =
+        spreads_get(search->spreads, search->state, replica->spec->service);
+    if (spread != search->fewest_of) find_fewest(search, spread);
+    struct peers own = spread_peers(spread, state_node(search->state, replica->node));
+    struct peers fewest = search->fewest;
+    own.in_zone -= 1;
+    own.on_node -= 1;
+    if (fewest.in_zone < own.in_zone) return true;
+    fewest.in_zone = own.in_zone;
+    return peers_compare(fewest, own) < 0;
+}
+
+/* Moves replicas away from their peers, and children with placement rules to the nodes that suit
+ * them better. */
+static bool visit_particular(const struct child_record *child, void *data)
 {
     struct search *search = data;
-    if (!child->spec->constrained || !is_movable(search, child)) return true;
-    try_child(search, child, g_hash_table_lookup(search->by_name, child->node), true);
-    search->comparisons += search->places->len;
+    if (!is_particular(child) || !is_movable(search, child)) return true;
+    if (child->spec->constrained || may_be_crowded(search, child)) {
+        try_child(search, child, g_hash_table_lookup(search->by_name, child->node), true);
+        search->comparisons += search->places->len;
+    }
     if (search->comparisons < COMPARISONS_MAX && !is_full(search)) return true;
     search->result->after = g_strdup(child->name);
     return false;
@@ -260,9 +334,21 @@ static bool has_failed(const struct search *search, const struct child_record *c
     return false;
 }
 
+static bool has_emptier(const struct search *search, const struct place *from)
+{
+    for (guint i = 0; i < search->places->len; i++) {
+        const struct place *place = g_ptr_array_index(search->places, i);
+        if (compare_load(from, 0, place, 1) > 0 &&
+            state_node_refuses(place->node, NULL, NULL) == NULL)
+            return true;
+    }
+    return false;
+}
+
 /* One child off a node; false when it has none to give. */
 static bool give_one(struct search *search, struct place *place)
 {
+    if (!has_emptier(search, place)) return false;
     if (place->movable == NULL) {
         place->movable = g_ptr_array_new();
         struct movable movable = {.search = search, .children = place->movable};
@@ -270,17 +356,17 @@ static bool give_one(struct search *search, struct place *place)
     }
     while (place->next < place->movable->len) {
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
-        bool constrained = child->spec->constrained;
+        bool particular = is_particular(child);
         if (g_hash_table_contains(search->moved, child->name)) continue;
-        if (constrained && search->comparisons >= COMPARISONS_MAX) {
+        if (particular && search->comparisons >= COMPARISONS_MAX) {
             search->result->cut_short = true;
             continue;
         }
-        if (constrained) search->comparisons += search->places->len;
+        if (particular) search->comparisons += search->places->len;
         if (try_child(search, child, place, false)) return true;
-        /* If an unconstrained child has no target, neither have the others, unless its penalties
-         * were the cause. */
-        if (!constrained && !has_failed(search, child)) return false;
+        /* If a child that only the load decides about has no target, neither have the others,
+         * unless its penalties were the cause. */
+        if (!particular && !has_failed(search, child)) return false;
     }
     return false;
 }
@@ -307,17 +393,20 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
     search.places = g_ptr_array_new_with_free_func(place_free);
     search.by_name = g_hash_table_new(g_str_hash, g_str_equal);
     search.moved = g_hash_table_new(g_str_hash, g_str_equal);
+    search.spreads = spreads_new();
     state_each_node(state, NULL, add_place, &search);
     for (guint i = 0; i < search.places->len; i++) {
         const struct place *place = g_ptr_array_index(search.places, i);
-        state_each_assigned(state, place->node->name, state_rebalance_index(state), count_moving,
+        state_each_assigned(state, place->node->name, state_rebalance_index(state), count_begun,
                             &search);
     }
-    state_each_child(state, after, visit_constrained, &search);
+    state_each_waiting_move(state, count_moving, &search);
+    state_each_child(state, after, visit_particular, &search);
     if (search.result->after == NULL) even_out(&search);
     g_ptr_array_unref(search.places);
     g_hash_table_unref(search.by_name);
     g_hash_table_unref(search.moved);
+    g_hash_table_unref(search.spreads);
     return search.result;
 }
 

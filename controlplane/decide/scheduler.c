@@ -1,11 +1,13 @@
 #include "controlplane/decide/scheduler.h"
 #include "base/hash.h"
 #include "base/message.h"
+#include "controlplane/decide/spread.h"
 #include "model/arena.h"
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define SORT_AFTER 8 /* choices of a round; for fewer it does not pay to sort the nodes */
@@ -16,9 +18,10 @@ struct candidate {
     const char *refusal;    /* of the present choice; NULL: fits */
     const char *constraint; /* that it does not meet; NULL: it is refused for something else */
     unsigned preferred;
+    struct peers peers;  /* of this child; none unless it is a replica that is spread */
     bool penalised;      /* some child may have a penalty there */
     uint32_t penalty;    /* this child's penalty there */
-    GSequenceIter *rank; /* in by_load; NULL: it is not there */
+    GSequenceIter *rank; /* in its zone's ranking; NULL: it is not there */
 };
 
 /* A choice of this round, which the state does not know yet. */
@@ -29,9 +32,12 @@ struct chosen {
 
 struct scheduler {
     const struct state *state;
-    GArray *candidates; /* in the order of names */
-    GArray *chosen;     /* struct chosen */
-    GSequence *by_load; /* the candidates that take children, the best first; made on demand */
+    GArray *candidates;  /* in the order of names */
+    GArray *chosen;      /* struct chosen */
+    GHashTable *spreads; /* see spreads_new; with the choices of this round */
+    /* Zone → GSequence of its candidates that take children, the best first. Made on demand. */
+    GHashTable *rankings;
+    const struct spread *ranked; /* whose peers the rankings are sorted by; NULL: none */
 };
 
 struct scheduler *scheduler_new(const struct state *state)
@@ -41,6 +47,7 @@ struct scheduler *scheduler_new(const struct state *state)
     scheduler->candidates =
         g_array_sized_new(FALSE, FALSE, sizeof(struct candidate), (guint)state_node_count(state));
     scheduler->chosen = g_array_new(FALSE, FALSE, sizeof(struct chosen));
+    scheduler->spreads = spreads_new();
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         struct candidate candidate = {
             .node = at.node, .children = at.children, .penalised = at.has_penalties};
@@ -54,7 +61,8 @@ void scheduler_free(struct scheduler *scheduler)
     if (scheduler == NULL) return;
     g_array_unref(scheduler->candidates);
     g_array_unref(scheduler->chosen);
-    g_clear_pointer(&scheduler->by_load, g_sequence_free);
+    g_hash_table_unref(scheduler->spreads);
+    g_clear_pointer(&scheduler->rankings, g_hash_table_unref);
     g_free(scheduler);
 }
 
@@ -166,6 +174,8 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     /* On a ring the hash is what makes a child stay. */
     if (a_last != b_last && strategy != BROOD__PLACEMENT__STRATEGY__RING) return a_last;
     if (a->preferred != b->preferred) return a->preferred > b->preferred;
+    int crowding = peers_compare(a->peers, b->peers);
+    if (crowding != 0) return crowding < 0;
     /* Names are walked in their order, so the first of equals stays. */
     return compare_scores(a, b, child, strategy) < 0;
 }
@@ -191,7 +201,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
                      const struct child_record *child, const Brood__ChildSpec *spec,
                      GHashTable *apart)
 {
-    candidate->refusal = state_node_refuses(candidate->node, spec, &candidate->constraint);
+    candidate->refusal = node_refuses_child(candidate->node, child, spec, &candidate->constraint);
     if (candidate->refusal == NULL && node_is_too_old(candidate->node, child->spec->level))
         candidate->refusal = REFUSAL_OLD_AGENT; /* `spec` is unpacked only for placement rules */
     if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
@@ -215,57 +225,177 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
         candidate->refusal == NULL ? scheduler_preferred(candidate->node, spec) : 0;
 }
 
-/* Evaluates every candidate; the best one, or NULL. Refusals borrow from `spec`. */
-static struct candidate *find_best(struct scheduler *scheduler, const struct child_record *child,
-                                   const Brood__ChildSpec *spec)
+static Brood__Placement__Strategy strategy_of(const Brood__ChildSpec *spec)
 {
-    Brood__Placement__Strategy strategy = spec != NULL && spec->placement != NULL
-                                              ? spec->placement->strategy
-                                              : BROOD__PLACEMENT__STRATEGY__SPREAD;
+    return spec != NULL && spec->placement != NULL ? spec->placement->strategy
+                                                   : BROOD__PLACEMENT__STRATEGY__SPREAD;
+}
+
+/* The replicas that the child is kept away from; NULL if it is not spread. */
+static struct spread *spread_of(struct scheduler *scheduler, const struct child_record *child,
+                                const Brood__ChildSpec *spec)
+{
+    if (child->spec->service == NULL || child->rare->pinned_node != NULL ||
+        strategy_of(spec) != BROOD__PLACEMENT__STRATEGY__SPREAD)
+        return NULL;
+    return spreads_get(scheduler->spreads, scheduler->state, child->spec->service);
+}
+
+static struct peers peers_at(const struct spread *spread, const struct candidate *candidate)
+{
+    return spread != NULL ? spread_peers(spread, candidate->node) : (struct peers){0};
+}
+
+/* Evaluates the candidates from `first` up to `end`; the best one, or NULL. Refusals borrow from
+ * `spec`. */
+static struct candidate *find_best(struct scheduler *scheduler, const struct child_record *child,
+                                   const Brood__ChildSpec *spec, guint first, guint end)
+{
+    const struct spread *spread = spread_of(scheduler, child, spec);
     g_autoptr(GHashTable) apart =
         child->spec->apart ? state_apart_nodes(scheduler->state, child->name, spec) : NULL;
     struct candidate *best = NULL;
-    for (guint i = 0; i < scheduler->candidates->len; i++) {
+    for (guint i = first; i < end; i++) {
         struct candidate *candidate = &g_array_index(scheduler->candidates, struct candidate, i);
         evaluate(scheduler, candidate, child, spec, apart);
         if (candidate->refusal != NULL) continue;
-        if (best == NULL || is_better(candidate, best, child, strategy)) best = candidate;
+        candidate->peers = peers_at(spread, candidate);
+        if (best == NULL || is_better(candidate, best, child, strategy_of(spec))) best = candidate;
     }
     return best;
 }
 
-static int compare_loads(const void *a, const void *b, void *unused)
+static int compare_name(const void *name, const void *candidate)
 {
-    (void)unused;
+    return strcmp(name, ((const struct candidate *)candidate)->node->name);
+}
+
+static struct candidate *find_named(const struct scheduler *scheduler, const char *name)
+{
+    if (scheduler->candidates->len == 0) return NULL;
+    return bsearch(name, scheduler->candidates->data, scheduler->candidates->len,
+                   sizeof(struct candidate), compare_name);
+}
+
+/* ----------------------------------------------------------------- rankings */
+
+/* is_better for a child that only peers and load decide about. Within a zone, the order does not
+ * depend on the zone's count, so one choice moves only one candidate. */
+static int compare_ranks(const void *a, const void *b, void *data)
+{
+    const struct scheduler *scheduler = data;
     const struct candidate *left = a, *right = b;
     int order = node_is_flapping(left->node) - node_is_flapping(right->node);
+    if (order == 0)
+        order = peers_compare(peers_at(scheduler->ranked, a), peers_at(scheduler->ranked, b));
     if (order == 0) order = compare_scores(a, b, NULL, BROOD__PLACEMENT__STRATEGY__SPREAD);
     return order != 0 ? order : (a > b) - (a < b); /* the array has the order of names */
 }
 
-static void sort_by_load(struct scheduler *scheduler)
+static void add_rank(struct scheduler *scheduler, struct candidate *candidate)
 {
-    scheduler->by_load = g_sequence_new(NULL);
+    const char *zone = node_zone(candidate->node);
+    GSequence *ranking = g_hash_table_lookup(scheduler->rankings, zone);
+    if (ranking == NULL) {
+        ranking = g_sequence_new(NULL);
+        g_hash_table_insert(scheduler->rankings, (char *)zone, ranking);
+    }
+    candidate->rank = g_sequence_insert_sorted(ranking, candidate, compare_ranks, scheduler);
+}
+
+static void rank_all(struct scheduler *scheduler)
+{
+    scheduler->rankings =
+        g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)g_sequence_free);
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
-        if (state_node_refuses(at->node, NULL, NULL) == NULL)
-            at->rank = g_sequence_insert_sorted(scheduler->by_load, at, compare_loads, NULL);
+        if (state_node_refuses(at->node, NULL, NULL) == NULL) add_rank(scheduler, at);
     }
 }
 
-/* find_best's result in O(log nodes), for a child that only load decides about; NULL: ask
- * find_best. */
-static struct candidate *find_least_loaded(struct scheduler *scheduler,
+/* Takes the nodes that have replicas of `spread` out of the rankings, and adds them to `taken`. */
+static void unrank(struct scheduler *scheduler, const struct spread *spread, GPtrArray *taken)
+{
+    if (spread == NULL) return;
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, spread->by_node);
+    for (void *node; g_hash_table_iter_next(&each, &node, NULL);) {
+        struct candidate *at = find_named(scheduler, ((const struct node_record *)node)->name);
+        if (at->rank == NULL) continue;
+        g_clear_pointer(&at->rank, g_sequence_remove);
+        g_ptr_array_add(taken, at);
+    }
+}
+
+/* Only the nodes that have a replica of the previous service or of this one change their rank. */
+static void rank_by(struct scheduler *scheduler, const struct spread *spread)
+{
+    g_autoptr(GPtrArray) taken = g_ptr_array_new();
+    unrank(scheduler, scheduler->ranked, taken);
+    unrank(scheduler, spread, taken);
+    scheduler->ranked = spread;
+    for (guint i = 0; i < taken->len; i++)
+        add_rank(scheduler, taken->pdata[i]);
+}
+
+/* find_best's result in O(zones + log nodes), for a child that only peers and load decide about;
+ * NULL: ask find_best. */
+static struct candidate *find_first_ranked(struct scheduler *scheduler,
                                            const struct child_record *child)
 {
     if (scheduler->chosen->len < SORT_AFTER || child->spec->constrained ||
         child->rare->move_to != NULL)
         return NULL;
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
-    if (scheduler->by_load == NULL) sort_by_load(scheduler);
-    struct candidate *least = g_sequence_get(g_sequence_get_begin_iter(scheduler->by_load));
-    evaluate(scheduler, least, child, NULL, NULL);
-    return least->refusal == NULL && least->penalty == 0 ? least : NULL;
+    if (scheduler->rankings == NULL) rank_all(scheduler);
+    const struct spread *spread = spread_of(scheduler, child, NULL);
+    if (spread != scheduler->ranked) rank_by(scheduler, spread);
+    struct candidate *best = NULL;
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, scheduler->rankings);
+    for (void *ranking; g_hash_table_iter_next(&each, NULL, &ranking);) {
+        struct candidate *first = g_sequence_get(g_sequence_get_begin_iter(ranking));
+        if (best == NULL || compare_ranks(first, best, scheduler) < 0) best = first;
+    }
+    if (best == NULL) return NULL;
+    evaluate(scheduler, best, child, NULL, NULL);
+    return best->refusal == NULL && best->penalty == 0 ? best : NULL;
+}
+
+/* ------------------------------------------------------------------ choosing */
+
+static char *refusal_text(const struct candidate *candidate)
+{
+    if (candidate->refusal == NULL) return g_strdup("");
+    return candidate->constraint == NULL
+               ? g_strdup(candidate->refusal)
+               : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
+}
+
+static struct candidate *choose_pinned(struct scheduler *scheduler,
+                                       const struct child_record *child,
+                                       const Brood__ChildSpec *spec, char *reason, size_t size)
+{
+    struct candidate *own = find_named(scheduler, child->rare->pinned_node);
+    if (own != NULL) {
+        guint at = (guint)(own - &g_array_index(scheduler->candidates, struct candidate, 0));
+        if (find_best(scheduler, child, spec, at, at + 1) != NULL) return own;
+    }
+    g_autofree char *why = own != NULL ? refusal_text(own) : g_strdup("removed");
+    g_snprintf(reason, size, "it can run only on '%s', which does not fit: %s",
+               child->rare->pinned_node, why);
+    return NULL;
+}
+
+static struct candidate *choose(struct scheduler *scheduler, const struct child_record *child,
+                                const Brood__ChildSpec *spec, char *reason, size_t size)
+{
+    if (child->rare->pinned_node != NULL)
+        return choose_pinned(scheduler, child, spec, reason, size);
+    struct candidate *best = find_first_ranked(scheduler, child);
+    if (best == NULL) best = find_best(scheduler, child, spec, 0, scheduler->candidates->len);
+    if (best == NULL) explain(scheduler, reason, size);
+    return best;
 }
 
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
@@ -276,31 +406,28 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
     arena_begin(&arena);
     const Brood__ChildSpec *spec =
         child->spec->constrained ? spec_unpack_in(child->spec, &arena.allocator) : NULL;
-    struct candidate *best = find_least_loaded(scheduler, child);
-    if (best == NULL) best = find_best(scheduler, child, spec);
-    if (best == NULL) explain(scheduler, reason, reason_size);
+    struct candidate *best = choose(scheduler, child, spec, reason, reason_size);
+    struct spread *spread = spread_of(scheduler, child, spec);
     arena_end(&arena);
     if (best == NULL) return NULL;
+    if (spread != NULL && !child->rare->surge) spread_add(spread, best->node, 1);
     best->children += 1;
-    if (best->rank != NULL) g_sequence_sort_changed(best->rank, compare_loads, NULL);
+    if (best->rank != NULL) g_sequence_sort_changed(best->rank, compare_ranks, scheduler);
     struct chosen chosen = {.child = child, .node = best->node->name};
     g_array_append_val(scheduler->chosen, chosen);
     return best->node;
-}
-
-static char *refusal_text(const struct candidate *candidate)
-{
-    if (candidate->refusal == NULL) return g_strdup("");
-    return candidate->constraint == NULL
-               ? g_strdup(candidate->refusal)
-               : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
 }
 
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child)
 {
     message_autofree Brood__ChildSpec *spec =
         child->spec->constrained ? spec_unpack(child->spec) : NULL;
-    const struct candidate *best = find_best(scheduler, child, spec);
+    /* A replica that has a node is no peer of itself. */
+    struct spread *spread = spread_of(scheduler, child, spec);
+    const struct node_record *own = spread != NULL ? spread_node_of(scheduler->state, child) : NULL;
+    if (own != NULL) spread_add(spread, own, -1);
+    const struct candidate *best = find_best(scheduler, child, spec, 0, scheduler->candidates->len);
+    if (own != NULL) spread_add(spread, own, 1);
     Brood__Placing *placing = message_new(&brood__placing__descriptor);
     char reason[256];
     placing->name = g_strdup(child->name);

@@ -6,16 +6,19 @@
 
 /* The nodes as one round of decisions sees them: counts grow with each choice, so that many
  * children decided together are spread as if they had come one by one. Borrows the state, which
- * must not change meanwhile. Making one costs O(nodes), a choice too. */
+ * must not change meanwhile. Making one costs O(nodes), and a choice at most that.
+ * The replicas of a service are counted once, at the first choice for one of them. */
 struct scheduler;
 struct scheduler *scheduler_new(const struct state *state);
 void scheduler_free(struct scheduler *scheduler);
 
 /* Chooses in this order: the target of a move; never where the child is moved away from, unless
  * nothing else fits; where it failed least recently (penalties.h); where it ran last (not on a
- * ring); most of placement.prefer; what the strategy says (see brood.proto; counts are divided by
- * the nodes' weights); first by name. NULL when no node fits; `reason` (size at least 256) then
- * counts the nodes refused per reason. The child must live as long as the scheduler. */
+ * ring); most of placement.prefer; for a replica with the strategy `spread`, the fewest peers
+ * (spread.h); what the strategy says (see brood.proto; counts are divided by the nodes' weights);
+ * first by name. A replica of a per-node service gets its own node or none. NULL when no node fits;
+ * `reason` (size at least 256) then counts the nodes refused per reason. The child must live as
+ * long as the scheduler. */
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size);

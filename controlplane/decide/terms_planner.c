@@ -1,5 +1,6 @@
 #include "controlplane/decide/terms_planner.h"
 #include "base/message.h"
+#include "controlplane/decide/spread.h"
 #include "model/lease_terms.h"
 #include <stdlib.h>
 #include <string.h>
@@ -10,15 +11,6 @@ struct choice {
     const struct node_record *nodes[LIMIT_WITNESSES];
     size_t count;
 };
-
-static const char *zone_of(const struct node_record *node)
-{
-    for (size_t i = 0; i < node->registration->n_labels; i++) {
-        const Brood__StringEntry *label = node->registration->labels[i];
-        if (g_strcmp0(label->key, "zone") == 0) return label->value;
-    }
-    return NULL;
-}
 
 static bool is_member(const Brood__WitnessSet *set, const char *name)
 {
@@ -43,7 +35,7 @@ static unsigned rank_of(const struct node_record *node, const Brood__LeaseTerms 
     unsigned in_zone = 0;
     for (size_t i = 0; i < choice->count; i++) {
         if (choice->nodes[i] == node) return NO_CANDIDATE;
-        in_zone += g_strcmp0(zone_of(choice->nodes[i]), zone_of(node)) == 0;
+        in_zone += strcmp(node_zone(choice->nodes[i]), node_zone(node)) == 0;
     }
     return node->draining * 100u + in_zone * 10 + !is_current * 2u + !is_next;
 }

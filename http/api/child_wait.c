@@ -30,6 +30,7 @@ struct waiting {
     bool auto_timeout;  /* no timeout was given: the child's own time to stop and to get ready is
                            added */
     uint64_t stable_ms; /* how long a child without a readiness check must have run */
+    bool awaits_move;   /* a child that runs has not got there while its move waits */
 
     const char *name;
     uint64_t create_index;  /* of the child waited for: another one may take its name */
@@ -71,6 +72,12 @@ bool child_wait_parse(struct request *request)
     return true;
 }
 
+void child_wait_include_move(struct request *request)
+{
+    struct waiting *waiting = request->data;
+    if (waiting != NULL) waiting->awaits_move = true;
+}
+
 bool child_wait_is_requested(const struct request *request)
 {
     return request->data != NULL && !request->dry_run;
@@ -91,6 +98,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
         if (child->prefetch != NULL &&
             waiting->generation != 0) /* what runs is not what it wrote */
             return child->prefetch->error != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
+        if (child->rare->move_waits && waiting->awaits_move) return VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&
             child->rare->handoff_index == 0) { /* a child in hand-off is about to move */
             return VERDICT_REACHED;

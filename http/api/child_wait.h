@@ -12,6 +12,8 @@
 bool child_wait_parse(struct request *request);
 /* After child_wait_parse: is there anything to wait for? Never in a dry run. */
 bool child_wait_is_requested(const struct request *request);
+/* After child_wait_parse: also wait for a move that waits for its availability budget. */
+void child_wait_include_move(struct request *request);
 
 /* Waits for the child arguments[0] as `written` by this request (NULL: as it is now), then calls
  * `reached` with `status`. Otherwise responds with 409 if the child cannot get there or another

@@ -350,6 +350,7 @@ void children_restart(struct request *request)
 void children_move(struct request *request)
 {
     if (!child_wait_parse(request)) return;
+    child_wait_include_move(request);
     message_autofree Brood__MoveRequest *body =
         request_decode(request, &brood__move_request__descriptor);
     if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body->node, NULL);

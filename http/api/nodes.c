@@ -141,6 +141,7 @@ void nodes_drain(struct request *request)
         command.kind = BROOD__NODE_CHANGE__KIND__DRAIN;
         command.has_deadline_ms = body->has_deadline_ms;
         command.deadline_ms = body->deadline_ms;
+        if (body->force) MESSAGE_SET(&command, force, true);
         change(request, &command);
     }
 }

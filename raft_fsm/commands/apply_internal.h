@@ -189,6 +189,24 @@ void handoff_give_up(struct state *state, struct child_record *next, const char 
 /* Discards the state that waits for the next process. */
 void handoff_drop_state(struct state *state, struct child_record *next, const char *why);
 
+/* ---- moves.c: drains and moves under the availability budget */
+/* Both take ownership of the node's record, and store it. */
+void node_drain(struct state *state, const Brood__NodeChange *command, struct node_record *next);
+void node_undrain(struct state *state, struct node_record *next);
+/* Moves the replicas off a draining node whose budget allows it, or for which the deadline is near.
+ * With `force`, moves all of them. The others wait. */
+void drain_replicas(struct state *state, const char *node, bool force);
+/* The time until the deadline of the node's drain; -1 if there is none. */
+int64_t drain_left_ms(const struct state *state, const struct node_record *node);
+/* Begins to move a child that is wanted on its node, or makes it wait for its budget. */
+void child_request_move(struct state *state, const struct child_record *old,
+                        struct child_record *next);
+void child_end_move_wait(struct child_record *next);
+/* The reason to show while its move waits for a peer. For g_free. */
+char *move_wait_reason(const struct state *state, const struct child_record *child);
+/* After each command: begins the waiting moves that the command has made possible. */
+void moves_advance(struct state *state);
+
 /* ---- prefetch.c: `before` is the spec that the child's node runs, `after` its new one */
 #define REASON_UPDATED "its spec has changed"
 /* Begins a prefetch if the child runs and gets other artifacts; otherwise ends the one it has. */

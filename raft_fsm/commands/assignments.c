@@ -253,6 +253,7 @@ static struct child_record *without_node(struct state *state, const struct child
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && next->prefetch == NULL;
     child_set_prefetch(next, NULL);
+    child_end_move_wait(next);
     shared_string_set(&next->previous_node, child->node);
     shared_string_set(&next->node, NULL);
     string_set(&next->rare->misplaced, NULL);
@@ -506,12 +507,13 @@ static void assign(struct state *state, const struct child_record *child,
     state_store_child(state, next, "assigned");
 }
 
-static bool may_assign(const struct state *state, const Brood__Assign__Item *item)
+static bool may_assign(const struct state *state, const struct child_record *child,
+                       const Brood__Assign__Item *item)
 {
     const struct node_record *node = state_node(state, item->node);
     if (node == NULL || node->session != item->session) return false;
     if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) return false;
-    return state_node_refuses(node, NULL, NULL) == NULL;
+    return node_refuses_child(node, child, NULL, NULL) == NULL;
 }
 
 void apply_assign(struct state *state, const Brood__Assign *command, struct apply_result *result)
@@ -526,7 +528,8 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             continue; /* decided on stale state; the leader decides again */
         }
         if (item->node != NULL) {
-            if (!may_assign(state, item) || !state_may_place(state, child, NULL, 0)) continue;
+            if (!may_assign(state, child, item) || !state_may_place(state, child, NULL, 0))
+                continue;
             assign(state, child, item);
             result->changed = true;
         } else if (g_strcmp0(child->reason, item->reason) != 0 ||

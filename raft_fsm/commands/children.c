@@ -47,6 +47,9 @@ void child_settle(const struct state *state, struct child_record *next)
     if (next->prefetch != NULL) {
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
+    } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
+        g_autofree char *reason = move_wait_reason(state, next);
+        shared_string_set(&next->reason, reason);
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
         g_autofree char *overlap = overlap_reason(next);
         shared_string_set(&next->reason, overlap != NULL                 ? overlap
@@ -59,8 +62,12 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
 {
     handoff_give_up(state, next, "it is stopped before it has answered");
     child_set_prefetch(next, NULL);
+    child_end_move_wait(next);
     next->want_down = true;
     next->wanted_index = state->revision;
+    /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
+    int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
+    if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
     if (stop_within_ms >= 0) {
         next->rare->stop_within_ms = next->rare->stop_within_ms < 0
                                          ? stop_within_ms
@@ -404,6 +411,13 @@ static bool check_move_to(const struct state *state, const struct child_record *
 static bool check_move(const struct state *state, const struct child_record *child, const char *to,
                        struct fault *fault)
 {
+    if (child->rare->pinned_node != NULL) {
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "'%s' cannot be moved: the service '%s' runs one replica on each node, and "
+            "this one belongs to '%s'",
+            child->name, child->spec->service, child->rare->pinned_node);
+    }
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is temporary, and such a child is not moved", child->name);
@@ -525,13 +539,18 @@ static const char *apply_restart(struct state *state, const struct child_record 
 static const char *apply_move(struct state *state, const struct child_record *old,
                               struct child_record *next, const char *node)
 {
-    if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down)
-        return NULL;
+    if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down) {
+        if (!old->rare->move_waits) return NULL;
+        string_set(&next->rare->move_to, NULL); /* this is how a waiting move is cancelled */
+        string_set(&next->rare->avoid_node, NULL);
+        child_end_move_wait(next);
+        child_settle(state, next);
+        return "move";
+    }
     string_set(&next->rare->move_to, node);
     STRINGS_CLEAR(next->rare, tried_nodes); /* the operator overrides them */
     string_set(&next->rare->avoid_node, node == NULL ? old->node : NULL);
-    if (old->node != NULL && !old->want_down)
-        child_move_away(state, next, MOVE_REASON_MOVE, -1, false);
+    if (old->node != NULL && !old->want_down) child_request_move(state, old, next);
     return "move";
 }
 

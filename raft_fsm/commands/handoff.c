@@ -51,6 +51,10 @@ void child_move_away(struct state *state, struct child_record *next, const char 
         child_want_down(state, next, deadline_ms);
         return;
     }
+    if (next->rare->move_waits) {
+        child_end_move_wait(next);
+        child_settle(state, next);
+    }
     int64_t share_ms = deadline_ms / SHARE_OF_DEADLINE;
     next->rare->handoff_index = next->wanted_index = state->revision;
     next->rare->handoff_leaves = leaves;

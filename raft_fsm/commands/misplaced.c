@@ -68,13 +68,15 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
         unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
     if (unmet != NULL || entry != NULL) {
         g_autofree char *why = place_refusal_text(child->node, unmet, entry);
+        bool pinned = child->rare->pinned_node != NULL;
         bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
         const uint8_t kind[] = {unmet != NULL, stays};
         *cause =
             hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), unmet != NULL ? unmet : entry) |
             1;
-        reason = stays ? g_strdup_printf("%s; it is temporary, and stays", why)
-                       : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
+        reason = pinned  ? g_strdup_printf("%s; it belongs to this node, and stays", why)
+                 : stays ? g_strdup_printf("%s; it is temporary, and stays", why)
+                         : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
     }
     arena_end(&arena);
     return reason;

@@ -321,23 +321,6 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     }
 }
 
-static void node_drain(struct state *state, const Brood__NodeChange *command,
-                       struct node_record *next)
-{
-    next->draining = true;
-    state_store_node(state, next, "state");
-    g_autoptr(GPtrArray) children = state_assigned(state, command->name, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
-        if (child->want_down && !command->has_deadline_ms) continue;
-        struct child_record *moved = child_copy(child);
-        int64_t deadline_ms = command->has_deadline_ms ? command->deadline_ms : -1;
-        if (moved->want_down) child_want_down(state, moved, deadline_ms);
-        else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
-        state_store_child(state, moved, "drain");
-    }
-}
-
 static void node_set_state(struct state *state, struct node_record *next, Brood__NodeState to,
                            const char *reason)
 {
@@ -423,6 +406,7 @@ static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kin
     case BROOD__NODE_CHANGE__KIND__HEARD: return node->state != BROOD__NODE_STATE__NODE_SILENT;
     case BROOD__NODE_CHANGE__KIND__LOST: return node_is_gone(node);
     case BROOD__NODE_CHANGE__KIND__UNDRAIN: return !node->draining;
+    case BROOD__NODE_CHANGE__KIND__DRAIN_DUE: return node->drain_until_ms == 0;
     case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
         return node->aside_reason != NULL || node->state != BROOD__NODE_STATE__NODE_READY;
     case BROOD__NODE_CHANGE__KIND__TAKE_BACK: return node->aside_reason == NULL;
@@ -451,6 +435,10 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         state_remove_node(state, command->name);
         return;
     }
+    if (command->kind == BROOD__NODE_CHANGE__KIND__DRAIN_DUE) {
+        drain_replicas(state, command->name, false);
+        return;
+    }
     struct node_record *next = node_copy(result->node);
     switch (command->kind) {
     case BROOD__NODE_CHANGE__KIND__SILENT:
@@ -466,10 +454,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         node_confirm_dead(state, command->confirmed, next);
         break;
     case BROOD__NODE_CHANGE__KIND__DRAIN: node_drain(state, command, next); break;
-    case BROOD__NODE_CHANGE__KIND__UNDRAIN:
-        next->draining = false;
-        state_store_node(state, next, "state");
-        break;
+    case BROOD__NODE_CHANGE__KIND__UNDRAIN: node_undrain(state, next); break;
     case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
         node_set_aside(state, command->reason != NULL ? command->reason : "", next);
         break;

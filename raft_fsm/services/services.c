@@ -94,6 +94,7 @@ void state_store_service(struct state *state, struct service_record *next, const
 {
     next->modify_index = state->revision;
     announce(state, next, type);
+    waiting_moves_touch(state->waiting_moves, next->name); /* its budget may be another */
     state_load_service(state, next);
 }
 

@@ -323,6 +323,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     message.reason = node->reason;
     MESSAGE_SET(&message, eligible, node->eligible);
     MESSAGE_SET(&message, draining, node->draining);
+    if (node->drain_until_ms != 0) MESSAGE_SET(&message, drain_until_ms, node->drain_until_ms);
     if (node->leaving) MESSAGE_SET(&message, leaving, true);
     MESSAGE_SET(&message, session, node->session);
     MESSAGE_SET(&message, create_index, node->create_index);

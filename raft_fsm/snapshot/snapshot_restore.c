@@ -104,6 +104,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     string_set(&node->reason, message->reason != NULL ? message->reason : "");
     node->eligible = message->eligible;
     node->draining = message->draining;
+    node->drain_until_ms = message->drain_until_ms;
     node->leaving = message->leaving;
     node->claims_ignored = message->claims_ignored;
     string_set(&node->aside_reason, message->aside_reason);

@@ -38,6 +38,9 @@ START_TEST(one_that_is_asked_for_its_state_is_not_yet_where_it_will_be)
     ck_assert_int_eq(wait_judge(child, WAIT_RUNNING), WAIT_ON);
     cJSON_SetValuestring(handoff, "exported");
     ck_assert_int_eq(wait_judge(child, WAIT_RUNNING), WAIT_REACHED);
+    cJSON_AddTrueToObject(child, "move_waits");
+    ck_assert_int_eq(wait_judge(child, WAIT_RUNNING), WAIT_REACHED);
+    ck_assert_int_eq(wait_judge(child, WAIT_MOVED), WAIT_ON);
     cJSON_Delete(child);
 }
 END_TEST

@@ -29,6 +29,7 @@ TCase *names_tests(void);
 TCase *waiting_tests(void);
 TCase *rebalance_tests(void);
 TCase *reconciler_tests(void);
+TCase *replica_tests(void);
 TCase *scheduler_tests(void);
 TCase *terms_planner_tests(void);
 

@@ -61,6 +61,39 @@ def a_drained_node_loses_none_of_200_children(cluster):
     expect_equal(cluster.child("new")["node"], "n2", "the node with the fewest children")
 
 
+@scenario(servers=1, agents=2, seconds=90)
+def a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
+    """With nowhere to go it stops one replica and gives up; a deadline and --force go further."""
+
+    def drain(wanted, *arguments):
+        done = cluster.run("drain", *arguments)
+        expect_equal(done.returncode, wanted, f"the exit code of {done}")
+        return done.stderr
+
+    def nodes():
+        return [child["node"] for child in cluster.children("state=running")]
+
+    drain(0, "n2")
+    cluster.apply([{"name": "web", "count": 3, "command": ["/bin/sleep", "1000"]}])
+    cluster.wait_all_running(3)
+    said = drain(5, "n1")
+    expect(all(word in said for word in ("waits until", "no node fits", "--force")), said)
+    expect_equal(nodes(), ["n1", "n1"], "the nodes of the replicas that still run")
+    cluster.run("undrain", "n2")
+    wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3, 20 * cluster.slow)
+
+    drain(0, "n2", "--deadline", "7s", "--no-wait")
+    wait_until("the deadline has emptied the node", lambda: not nodes(), 20 * cluster.slow)
+    events = [e for e in cluster.events(query="topic=node") if e["type"] == "budget_overridden"]
+    expect_equal([("deadline" in e["reason"], e["name"]) for e in events], [(True, "n2")], "events")
+
+    cluster.run("undrain", "n1")
+    cluster.wait_all_running(3)
+    cluster.run("undrain", "n2")
+    said = drain(0, "n1", "--force")
+    expect("forced" in said and "regardless of the availability budget" in said, said)
+
+
 @scenario(seconds=60)
 def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     cluster.put(
@@ -104,7 +137,7 @@ def a_thousand_children_in_one_apply(cluster):
     began = time.monotonic()
     plan = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
     applied = time.monotonic() - began
-    expect_equal(len(plan["plan"]), 1000, "steps of the plan")
+    expect_equal([step["count"] for step in plan["plan"]], [1000], "the counts in the plan")
     children = cluster.wait_all_running(1000, 60)
     took = time.monotonic() - began
     remark(
@@ -125,7 +158,9 @@ def a_thousand_children_in_one_apply(cluster):
         {"supervisor": "default", "prune": True, "allow_empty": True, "children": []},
     )
     expect_equal(
-        sum(step["action"] == "delete" for step in emptied["plan"]), 1000, "steps that delete"
+        [(step["action"], step["previous_count"]) for step in emptied["plan"]],
+        [("delete", 1000)],
+        "the steps that delete",
     )
     wait_until("all are gone", lambda: not cluster.children(), 60 * cluster.slow, 0.2)
 

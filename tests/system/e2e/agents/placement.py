@@ -204,13 +204,13 @@ def a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
     cluster.apply(
         [
             {
-                "name": "c",
-                "count": 4,
+                "name": f"c-{number}",
                 "restart_limit": {"max": 1, "within_ms": 60000},
                 "backoff": {"initial_ms": 50},
                 "placement": {"prefer": ["good == no"]},
                 "command": ["/bin/sh", "-c", "[ $BROOD_NODE != n2 ] || exit 3; exec sleep 100000"],
             }
+            for number in range(4)
         ]
     )
     cluster.wait_all_running(4)

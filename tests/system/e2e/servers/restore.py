@@ -165,7 +165,8 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
     ]
     with Lost(cluster) as lost:
         server = lost.first.servers[0]
-        witness = dict(cluster.witness_spec("w", "beat=0" if AGE_S else "beat=50"), count=CHILDREN)
+        beat = "beat=0" if AGE_S else "beat=50"
+        witnesses = [cluster.witness_spec(f"w-{number}", beat) for number in range(CHILDREN)]
         wait_until(
             "nodes are there",
             lambda: len((server.api("GET", "/v1/nodes")[1] or {"items": []})["items"]) == 3,
@@ -176,7 +177,7 @@ def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
             lambda: (server.api("GET", "/v1/cluster")[1] or {}).get("lease_settled"),
             30 * cluster.slow,
         )
-        expect_equal(server.api("POST", "/v1/apply", {"children": [witness]})[0], 200, "apply")
+        expect_equal(server.api("POST", "/v1/apply", {"children": witnesses})[0], 200, "apply")
         before = wait_until("all run", lambda: running(server, CHILDREN), 60 * cluster.slow, 0.1)
         wait_until(
             "they have recorded their start",

@@ -1,0 +1,35 @@
+#include "controlplane/decide/drain_deadlines.h"
+#include "controlplane/decide/commands.h"
+#include "raft_fsm/services/waiting_moves.h"
+
+struct tick {
+    const struct state *state;
+    uint64_t at_ms;
+    GPtrArray *commands;
+    GHashTable *due; /* the records of the nodes that have a command */
+    /* Of the previous replica. Its peers follow it, and mostly have the same. */
+    const struct spec *spec;
+    uint64_t until_ms;
+    bool is_due;
+};
+
+static bool visit_waiting(const struct child_record *child, void *data)
+{
+    struct tick *tick = data;
+    const struct node_record *node = state_node(tick->state, child->node);
+    if (child->spec != tick->spec || node->drain_until_ms != tick->until_ms) {
+        tick->spec = child->spec;
+        tick->until_ms = node->drain_until_ms;
+        tick->is_due = drain_due_ms(node, child->spec) <= tick->at_ms;
+    }
+    if (tick->is_due && g_hash_table_add(tick->due, (void *)node))
+        commands_add_node_change(tick->commands, node, BROOD__NODE_CHANGE__KIND__DRAIN_DUE, NULL);
+    return true;
+}
+
+void drain_deadlines_tick(const struct state *state, uint64_t at_ms, GPtrArray *commands)
+{
+    g_autoptr(GHashTable) due = g_hash_table_new(NULL, NULL);
+    struct tick tick = {.state = state, .at_ms = at_ms, .commands = commands, .due = due};
+    state_each_waiting_move(state, visit_waiting, &tick);
+}

@@ -1,0 +1,91 @@
+#include "controlplane/decide/spread.h"
+#include "raft_fsm/services/services.h"
+
+const char *node_zone(const struct node_record *node)
+{
+    for (size_t i = 0; i < node->registration->n_labels; i++) {
+        const Brood__StringEntry *label = node->registration->labels[i];
+        if (g_strcmp0(label->key, "zone") == 0) return label->value;
+    }
+    return "";
+}
+
+const struct node_record *spread_node_of(const struct state *state,
+                                         const struct child_record *replica)
+{
+    if (replica->rare->surge || replica->node == NULL ||
+        replica->desired != BROOD__DESIRED__DESIRED_RUNNING)
+        return NULL;
+    const char *target = replica->rare->move_to;
+    const struct node_record *node = state_node(state, target != NULL ? target : replica->node);
+    return node != NULL && !node->draining ? node : NULL;
+}
+
+static size_t count_of(GHashTable *counts, const void *key)
+{
+    return GPOINTER_TO_SIZE(g_hash_table_lookup(counts, key));
+}
+
+static void add_count(GHashTable *counts, const void *key, int step)
+{
+    g_hash_table_insert(counts, (void *)key,
+                        GSIZE_TO_POINTER(count_of(counts, key) + (size_t)step));
+}
+
+void spread_add(struct spread *spread, const struct node_record *node, int step)
+{
+    add_count(spread->by_node, node, step);
+    add_count(spread->by_zone, node_zone(node), step);
+}
+
+static void spread_free(void *data)
+{
+    struct spread *spread = data;
+    g_hash_table_unref(spread->by_node);
+    g_hash_table_unref(spread->by_zone);
+    g_free(spread);
+}
+
+GHashTable *spreads_new(void)
+{
+    return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, spread_free);
+}
+
+struct census {
+    const struct state *state;
+    struct spread *spread;
+};
+
+static bool count_replica(const struct child_record *replica, void *data)
+{
+    const struct census *census = data;
+    const struct node_record *node = spread_node_of(census->state, replica);
+    if (node != NULL) spread_add(census->spread, node, 1);
+    return true;
+}
+
+struct spread *spreads_get(GHashTable *spreads, const struct state *state, const char *service)
+{
+    struct spread *spread = g_hash_table_lookup(spreads, service);
+    if (spread != NULL) return spread;
+    spread = g_new(struct spread, 1);
+    spread->by_node = g_hash_table_new(NULL, NULL);
+    spread->by_zone = g_hash_table_new(g_str_hash, g_str_equal);
+    state_each_replica(state, service, NULL, count_replica, &(struct census){state, spread});
+    g_hash_table_insert(spreads, g_strdup(service), spread);
+    return spread;
+}
+
+struct peers spread_peers(const struct spread *spread, const struct node_record *node)
+{
+    return (struct peers){.in_zone = count_of(spread->by_zone, node_zone(node)),
+                          .on_node = count_of(spread->by_node, node),
+                          .weight = node->registration->weight};
+}
+
+int peers_compare(struct peers a, struct peers b)
+{
+    if (a.in_zone != b.in_zone) return a.in_zone < b.in_zone ? -1 : 1;
+    uint64_t left = (uint64_t)a.on_node * b.weight, right = (uint64_t)b.on_node * a.weight;
+    return (left > right) - (left < right);
+}

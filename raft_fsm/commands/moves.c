@@ -1,0 +1,201 @@
+/* moves.c — drains and moves under the availability budget. A replica that may not be stopped yet
+ * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. */
+#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/services/budget.h"
+#include <string.h>
+
+/* A later deadline could not be shown as a date. */
+#define DEADLINE_MAX_MS (INT64_C(100) * 365 * 24 * 60 * 60 * 1000)
+#define NAMED_MAX 3 /* replicas in the event about an overridden budget */
+
+int64_t drain_left_ms(const struct state *state, const struct node_record *node)
+{
+    if (node->drain_until_ms == 0) return -1;
+    return (int64_t)(node->drain_until_ms - MIN(node->drain_until_ms, state->stamp_ms));
+}
+
+void child_end_move_wait(struct child_record *next)
+{
+    next->rare->move_waits = false;
+    string_set(&next->rare->move_waits_for, NULL);
+}
+
+char *move_wait_reason(const struct state *state, const struct child_record *child)
+{
+    return g_strdup_printf("%s, but it waits until '%s' is ready, to keep '%s' available",
+                           state_node(state, child->node)->draining ? MOVE_REASON_DRAIN
+                                                                    : "it is to be moved",
+                           child->rare->move_waits_for, child->spec->service);
+}
+
+/* Sets `*peer` to the one to wait for. It is NULL for a replica on a silent node, which may well be
+ * serving: otherwise all replicas there would stop together when the node is heard again. */
+static bool must_wait(struct budget *budget, const struct child_record *child, const char **peer)
+{
+    uint32_t limit = budget_limit(budget->state, child);
+    *peer = NULL;
+    if (limit > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) return true;
+    *peer = budget_take(budget, child, limit);
+    return *peer != NULL;
+}
+
+static void wait_for_peer(const struct state *state, struct child_record *next, const char *peer)
+{
+    next->rare->move_waits = true;
+    string_set(&next->rare->move_waits_for, peer);
+    child_settle(state, next);
+}
+
+/* `reason` NULL: the usual one. */
+static void begin_move(struct state *state, struct child_record *next, const char *reason)
+{
+    const struct node_record *node = state_node(state, next->node);
+    if (reason == NULL) reason = node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE;
+    child_move_away(state, next, reason, drain_left_ms(state, node), node->draining);
+}
+
+void child_request_move(struct state *state, const struct child_record *old,
+                        struct child_record *next)
+{
+    struct budget budget;
+    const char *peer;
+    if (old->rare->handoff_index != 0) return; /* it is on its way already */
+    budget_open(&budget, state, NULL, NULL);
+    if (must_wait(&budget, old, &peer)) wait_for_peer(state, next, peer);
+    else begin_move(state, next, NULL);
+    budget_close(&budget);
+}
+
+void moves_advance(struct state *state)
+{
+    if (!waiting_moves_are_touched(state->waiting_moves)) return;
+    g_autoptr(GPtrArray) children = waiting_moves_take_touched(state->waiting_moves);
+    struct budget budget;
+    budget_open(&budget, state, NULL, NULL);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        const char *peer, *event = state_node(state, child->node)->draining ? "drain" : "move";
+        bool waits = must_wait(&budget, child, &peer);
+        if (waits && g_strcmp0(peer, child->rare->move_waits_for) == 0) continue;
+        struct child_record *next = child_copy(child);
+        if (waits) wait_for_peer(state, next, peer);
+        else begin_move(state, next, NULL);
+        /* With an event for each change of the peer, n replicas would cause n² of them. */
+        state_store_child(state, next, waits ? NULL : event);
+    }
+    budget_close(&budget);
+}
+
+/* ------------------------------------------------------------------ drains */
+
+/* One pass over the replicas of a draining node. */
+struct drain {
+    struct budget budget;
+    const struct node_record *node;
+    bool force;
+    unsigned overridden; /* replicas that are stopped against their budget */
+    GString *names;      /* of the first of them */
+};
+
+static const char *override_cause(const struct drain *drain)
+{
+    return drain->force ? "the drain is forced" : "the deadline of the drain is near";
+}
+
+static void drain_replica(struct state *state, struct drain *drain,
+                          const struct child_record *child)
+{
+    const char *peer;
+    bool waits = must_wait(&drain->budget, child, &peer);
+    bool overrides =
+        waits && (drain->force || drain_due_ms(drain->node, child->spec) <= state->stamp_ms);
+    struct child_record *next = child_copy(child);
+    if (overrides) {
+        g_autofree char *reason =
+            g_strdup_printf(MOVE_REASON_DRAIN ", regardless of the availability budget, because %s",
+                            override_cause(drain));
+        begin_move(state, next, reason);
+        if (drain->overridden++ < NAMED_MAX)
+            g_string_append_printf(drain->names, "%s'%s'", drain->overridden > 1 ? ", " : "",
+                                   child->name);
+    } else if (waits) {
+        wait_for_peer(state, next, peer);
+    } else {
+        begin_move(state, next, NULL);
+    }
+    bool waited = child->rare->move_waits && next->rare->move_waits;
+    state_store_child(state, next, waited ? NULL : "drain");
+}
+
+static void note_overridden(struct state *state, const struct drain *drain)
+{
+    if (drain->overridden > NAMED_MAX)
+        g_string_append_printf(drain->names, " and %u more", drain->overridden - NAMED_MAX);
+    g_autofree char *reason =
+        g_strdup_printf("%s: stopping %s regardless of the availability budget",
+                        override_cause(drain), drain->names->str);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "budget_overridden", drain->node->name,
+                    BROOD__NODE_STATE__NODE_DRAINING, -1, reason);
+}
+
+/* Whether the budget has yet to decide about it. */
+static bool is_budgeted(const struct child_record *child)
+{
+    return child->spec->service != NULL && child->rare->pinned_node == NULL && !child->want_down &&
+           child->rare->handoff_index == 0;
+}
+
+void drain_replicas(struct state *state, const char *node, bool force)
+{
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    g_autoptr(GString) names = g_string_new(NULL);
+    struct drain drain = {.node = state_node(state, node), .force = force, .names = names};
+    budget_open(&drain.budget, state, NULL, NULL);
+    for (guint i = 0; i < children->len; i++)
+        if (is_budgeted(children->pdata[i])) drain_replica(state, &drain, children->pdata[i]);
+    budget_close(&drain.budget);
+    if (drain.overridden > 0) note_overridden(state, &drain);
+}
+
+void node_drain(struct state *state, const Brood__NodeChange *command, struct node_record *next)
+{
+    if (command->has_deadline_ms) {
+        uint64_t until_ms =
+            MAX(1, state->stamp_ms + (uint64_t)CLAMP(command->deadline_ms, 0, DEADLINE_MAX_MS));
+        if (next->drain_until_ms == 0 || until_ms < next->drain_until_ms)
+            next->drain_until_ms = until_ms;
+    }
+    next->draining = true;
+    state_store_node(state, next, "state");
+    /* These come first, because they may be in a group with replicas, whose budget they use. */
+    int64_t deadline_ms = command->has_deadline_ms ? drain_left_ms(state, next) : -1;
+    g_autoptr(GPtrArray) children = state_assigned(state, command->name, 0);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        if (is_budgeted(child)) continue;
+        if (child->want_down ? deadline_ms < 0 : child->rare->pinned_node != NULL) continue;
+        struct child_record *moved = child_copy(child);
+        if (moved->want_down) child_want_down(state, moved, deadline_ms);
+        else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
+        state_store_child(state, moved, "drain");
+    }
+    drain_replicas(state, command->name, command->force);
+}
+
+void node_undrain(struct state *state, struct node_record *next)
+{
+    next->draining = false;
+    next->drain_until_ms = 0;
+    state_store_node(state, next, "state");
+    g_autoptr(GPtrArray) children = state_assigned(state, next->name, 0);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        if (!child->rare->move_waits) continue;
+        struct child_record *staying = child_copy(child);
+        /* A move that was requested for the child itself still stands. */
+        if (child->rare->move_to == NULL && child->rare->avoid_node == NULL)
+            child_end_move_wait(staying);
+        child_settle(state, staying);
+        state_store_child(state, staying, "state");
+    }
+}
