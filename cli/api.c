@@ -495,3 +495,15 @@ char *api_path(const char *prefix, const char *name, const char *suffix)
     g_autofree char *part = url_encode(name);
     return g_strconcat(prefix, part, suffix, NULL);
 }
+
+char *api_list_path(const char *path, const struct api_filter *filters)
+{
+    GString *text = g_string_new(path);
+    for (char separator = '?'; filters->name != NULL; filters++) {
+        if (filters->value == NULL) continue;
+        g_autofree char *value = url_encode(filters->value);
+        g_string_append_printf(text, "%c%s=%s", separator, filters->name, value);
+        separator = '&';
+    }
+    return g_string_free(text, FALSE);
+}

@@ -100,6 +100,12 @@ void api_stream(struct api *api, const struct api_request *request,
 char *url_encode(const char *text);
 /* `prefix`, then `name` percent-encoded, then `suffix`. Newly allocated. */
 char *api_path(const char *prefix, const char *name, const char *suffix);
+struct api_filter {
+    const char *name;  /* NULL ends the array */
+    const char *value; /* NULL: not given */
+};
+/* `path` with the given filters as its query. Newly allocated. */
+char *api_list_path(const char *path, const struct api_filter *filters);
 /* Milliseconds of a clock that only grows. */
 int64_t monotonic_ms(void);
 

@@ -71,7 +71,8 @@ const struct cli_option *command_global_options(const struct command *command)
 
 struct cli_option *command_options(const struct command *command)
 {
-    g_autofree struct cli_option *own = options_join(command->options[0], command->options[1]);
+    g_autofree struct cli_option *two = options_join(command->options[0], command->options[1]);
+    g_autofree struct cli_option *own = options_join(two, command->options[2]);
     return options_join(own, command->has_config_file ? config_file_options : NULL);
 }
 

@@ -37,7 +37,7 @@ struct command {
     struct {
         int min, max;
     } arguments;
-    const struct cli_option *options[2]; /* up to two tables */
+    const struct cli_option *options[3]; /* up to three tables */
     enum command_api api;
     bool has_rest;        /* accepts "--" and words after it */
     bool has_markdown;    /* accepts -o markdown */

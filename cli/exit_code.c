@@ -51,6 +51,7 @@ const char *exit_code_meaning(enum exit_code code)
         [EXIT_DENIED] = "Not allowed",
         [EXIT_ROLLED_BACK] = "The rollout was rolled back",
         [EXIT_KILLED] = "Done, but a child did not stop in time and was killed",
+        [EXIT_AWAITS_PROMOTION] = "The canaries have passed, and the rollout awaits promotion",
     };
     return meanings[code];
 }

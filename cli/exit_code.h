@@ -17,6 +17,7 @@ enum exit_code {
     EXIT_DENIED = 9,
     EXIT_ROLLED_BACK = 10,
     EXIT_KILLED = 11, /* done, but a child did not end in time and was killed */
+    EXIT_AWAITS_PROMOTION = 12,
     EXIT_CODES
 };
 

@@ -6,6 +6,9 @@ cli_libcli_a_SOURCES = \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
 	cli/pages.c cli/pages.h \
+	cli/releases.c cli/releases.h \
+	cli/resource.c cli/resource.h \
+	cli/rollout_request.c cli/rollout_request.h \
 	cli/secret_input.c cli/secret_input.h \
 	cli/status.c cli/status.h \
 	cli/token_lookup.c cli/token_lookup.h \
@@ -26,11 +29,14 @@ cli_libcli_a_SOURCES = \
 	cli/commands/message.c \
 	cli/commands/names.c \
 	cli/commands/nodes.c \
+	cli/commands/rollback.c \
 	cli/commands/run.c \
 	cli/commands/secret.c \
+	cli/commands/services.c \
 	cli/commands/status.c \
 	cli/commands/supervisors.c \
 	cli/commands/tls.c \
+	cli/manifest/manifest_export.c cli/manifest/manifest_export.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_vars.c cli/manifest/manifest_vars.h \
@@ -47,6 +53,7 @@ cli_libcli_a_SOURCES = \
 	cli/wait/job.c cli/wait/job.h \
 	cli/wait/log_follower.c cli/wait/log_follower.h \
 	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \
+	cli/wait/service_logs.c cli/wait/service_logs.h \
 	cli/wait/wait.c cli/wait/wait.h
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)
 

@@ -1,6 +1,8 @@
 #include "cli/status.h"
 #include "cli/output/human.h"
 #include "cli/output/show.h"
+#include "cli/resource.h"
+#include "cli/wait/rollout_wait.h"
 #include "model/json/json.h"
 #include "model/json/json_tree.h"
 #include <glib.h>
@@ -65,7 +67,7 @@ static const struct {
     {"agent_certificate_expires", "brood tls cert --agent NODE, and put the files in their place"},
     {"insecure", "give the cluster certificates: brood tls --help"},
     {"credentials_refused", "mend the files that are named: the server reads them by itself"},
-    {"blobs_missing", "make room on its disk, or push the files again: brood blobs lists them"},
+    {"blobs_missing", "make room on its disk, or push the files again: brood blobs --missing"},
     {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
     {"no_leader", "start the other servers: most of them must reach each other"},
     {"leader_silent", "look at the network between the servers"},
@@ -226,14 +228,24 @@ static void judge_child(cJSON *status, const cJSON *child, const struct status_k
     add_problem(status, subject, advice, "%s: %s", state, reason_of(child));
 }
 
+static void judge_service(cJSON *status, const cJSON *service)
+{
+    if (!json_true(service, "mixed")) return;
+    g_autofree char *subject = g_strconcat("service ", name_of(service), NULL);
+    g_autofree char *detail = service_mixed_detail(service),
+                    *advice = service_mixed_advice(service);
+    add_problem(status, subject, advice, "%s", detail);
+}
+
 static void judge_paused(cJSON *status, const cJSON *deployment)
 {
     const char *id = json_string_or_empty(deployment, "id");
     g_autofree char *subject = g_strconcat("deployment ", id, NULL);
-    g_autofree char *advice =
-        g_strdup_printf("brood deployments resume %s, or brood rollback %s", id, id);
+    g_autofree char *advice = rollout_next_commands(deployment);
     if (cJSON_GetArraySize(json_member(deployment, "failing")) > 0)
         add_problem(status, subject, advice, "paused: %s", reason_of(deployment));
+    else if (json_true(deployment, "awaits_promotion"))
+        add_note(status, "%s awaits promotion: %s", subject, advice);
     else add_note(status, "%s is paused: %s", subject, advice);
 }
 
@@ -295,6 +307,7 @@ cJSON *status_judge(const struct status_known *known)
             judge_server(status, &known->servers[i]);
     cJSON_ArrayForEach(item, known->nodes) judge_node(status, item);
     cJSON_ArrayForEach(item, known->supervisors) judge_supervisor(status, item);
+    cJSON_ArrayForEach(item, known->services) judge_service(status, item);
     cJSON_ArrayForEach(item, known->children) judge_child(status, item, known);
     cJSON_ArrayForEach(item, known->paused) judge_paused(status, item);
     judge_failed_jobs(status, known->children);

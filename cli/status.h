@@ -20,7 +20,7 @@ struct status_server {
 /* The servers' responses; all borrowed. */
 struct status_known {
     const Brood__Cluster *cluster;
-    const cJSON *supervisors, *nodes; /* the items of their lists */
+    const cJSON *supervisors, *services, *nodes; /* the items of their lists */
     const cJSON *children; /* those of the queries above; a starting one with its `events` */
     const cJSON *paused;   /* deployments */
     const struct status_server *servers;

@@ -1,12 +1,14 @@
-/* apply: children from manifests. */
+/* apply: services and children from manifests. */
 #include "cli/command.h"
 #include "cli/manifest/manifest_set.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
+#include "cli/pages.h"
+#include "cli/resource.h"
 #include "cli/wait/job.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
-#include "model/manifest/manifest.h"
+#include "model/manifest/replica.h"
 #include <stdio.h>
 
 static struct {
@@ -50,12 +52,16 @@ static void cell_restarts(struct table *table, const cJSON *step)
                                                   : "no");
 }
 
+static void cell_replicas(struct table *table, const cJSON *step)
+{
+    g_autofree char *text = plan_replicas_text(step);
+    table_add(table, text);
+}
+
 static const struct column plan_columns[] = {
-    {"NAME", "name", cell_text},
-    {"ACTION", NULL, cell_action},
-    {"RESTARTS", NULL, cell_restarts},
-    {"CHANGES", "changes", cell_words},
-    {0},
+    {"NAME", "name", cell_text},        {"ACTION", NULL, cell_action},
+    {"REPLICAS", NULL, cell_replicas},  {"RESTARTS", NULL, cell_restarts},
+    {"CHANGES", "changes", cell_words}, {0},
 };
 
 static void print_plan(const cJSON *report)
@@ -155,54 +161,93 @@ static int await_job(struct api *api, const char *name, int64_t deadline_ms, cJS
     return ended ? EXIT_ROLLOUT_FAILED : exit_code;
 }
 
-static void note_result(cJSON *step, const cJSON *child)
+static cJSON *result_new(const cJSON *child)
 {
-    cJSON *result = cJSON_AddObjectToObject(step, "result");
+    cJSON *result = cJSON_CreateObject();
+    cJSON_AddStringToObject(result, "name", name_of(child));
     cJSON_AddStringToObject(result, "state", json_string(child, "state"));
     cJSON_AddStringToObject(result, "reason", json_string(child, "reason"));
     cJSON_AddStringToObject(result, "restart", json_string(json_member(child, "spec"), "restart"));
     cJSON_AddBoolToObject(result, "has_readiness", wait_has_readiness(child));
     cJSON_AddBoolToObject(result, "goes_on", json_is(child, "state", "running") && is_job(child));
+    return result;
 }
 
-/* Adds to each step how its child is now; `until_completed`: after waiting for it, if it is a job.
- */
+/* Replaces `response->json` with an array of the step's child or replicas. */
+static bool get_children(struct api *api, const cJSON *step, struct api_response *response)
+{
+    const struct resource resource = {.name = json_string_or_empty(step, "name")};
+    bool is_service = json_true(step, "service");
+    g_autofree char *path =
+        is_service ? resource_replicas_path(&resource) : resource_path(&resource, "");
+    if (!(is_service ? pages_get(api, path, 0, 0, response)
+                     : wait_for_change(api, path, 0, 0, response)))
+        return false;
+    g_autoptr(cJSON) whole = g_steal_pointer(&response->json);
+    response->json =
+        is_service ? cJSON_DetachItemFromObjectCaseSensitive(whole, "items") : cJSON_CreateArray();
+    if (!is_service && response->status != 404)
+        cJSON_AddItemToArray(response->json, g_steal_pointer(&whole));
+    return true;
+}
+
+/* Adds to each step, as "results", how its child or its replicas are now; `until_completed`: after
+ * waiting for those that are jobs. */
 static int add_results(struct api *api, cJSON *report, bool until_completed, int64_t deadline_ms)
 {
     int worst = EXIT_DONE;
     cJSON *step = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        const char *name = json_string_or_empty(step, "name");
-        g_autofree char *path = api_path("/v1/children/", name, "");
-        g_auto(api_response) response = {0};
+        g_auto(api_response) children = {0};
         if (json_is(step, "action", "delete")) continue;
-        if (!wait_for_change(api, path, 0, 0, &response)) return api_fail(&response);
-        if (response.status == 404) continue;
-        if (until_completed && is_job(response.json))
-            worst = rollout_worse(worst, await_job(api, name, deadline_ms,
-                                                   json_member(report, "children"), &response));
-        note_result(step, response.json);
+        if (!get_children(api, step, &children)) return api_fail(&children);
+        cJSON *results = cJSON_AddArrayToObject(step, "results");
+        const cJSON *child = NULL;
+        cJSON_ArrayForEach(child, children.json)
+        {
+            g_auto(api_response) now = {.json = cJSON_Duplicate(child, true)};
+            if (until_completed && is_job(child))
+                worst = rollout_worse(worst, await_job(api, name_of(child), deadline_ms,
+                                                       json_member(report, "children"), &now));
+            cJSON_AddItemToArray(results, result_new(now.json));
+        }
     }
     return worst;
+}
+
+static bool is_stopped(const cJSON *step)
+{
+    const cJSON *results = json_member(step, "results"), *result = NULL;
+    cJSON_ArrayForEach(result, results)
+    {
+        if (!json_is(result, "state", "stopped")) return false;
+    }
+    return cJSON_GetArraySize(results) > 0;
 }
 
 /* What a successful rollout has not shown. */
 static void print_caveats(const cJSON *report)
 {
     unsigned unchecked = 0, jobs = 0, temporary = 0;
-    const cJSON *step = NULL;
+    const cJSON *step = NULL, *result = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
-        const cJSON *result = json_member(step, "result");
-        const char *name = json_string_or_empty(step, "name");
-        jobs += json_true(result, "goes_on");
-        temporary += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
-        unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
-        if (json_is(result, "state", "stopped"))
-            printf("%s is stopped, and stays so: brood start %s\n", name, name);
-        if (json_is(result, "state", "completed") && json_is(step, "action", "none"))
-            printf("%s is unchanged, and was not run again\n", name);
+        if (is_stopped(step)) {
+            printf("%s is stopped, and stays so: brood start %s\n", name_of(step), name_of(step));
+            continue;
+        }
+        cJSON_ArrayForEach(result, json_member(step, "results"))
+        {
+            const char *name = json_string_or_empty(result, "name");
+            jobs += json_true(result, "goes_on");
+            temporary += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
+            unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
+            if (json_is(result, "state", "stopped"))
+                printf("%s is stopped, and stays so: brood start %s\n", name, name);
+            if (json_is(result, "state", "completed") && json_is(step, "action", "none"))
+                printf("%s is unchanged, and was not run again\n", name);
+        }
     }
     if (unchecked > 0)
         printf("without a 'ready' check, and only seen to stay alive: %u\n", unchecked);
@@ -211,12 +256,30 @@ static void print_caveats(const cJSON *report)
         printf("temporary, so neither restarted nor moved to another node: %u\n", temporary);
 }
 
+/* A service that is stopped takes a new template without running it, so it may well be broken. */
+static int check_tried(const cJSON *report)
+{
+    const cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan"))
+    {
+        if (!json_true(step, "service") || !is_stopped(step) ||
+            cJSON_GetArraySize(json_member(step, "diff")) == 0)
+            continue;
+        return command_fail(EXIT_CONFLICT,
+                            "%s has its new revision, but no replica has run it because all are "
+                            "stopped: brood start %s",
+                            name_of(step), name_of(step));
+    }
+    return EXIT_DONE;
+}
+
 static int await_all(struct api *api, cJSON *report, bool until_completed, int64_t deadline_ms)
 {
     int exit_code = await_rollouts(api, report, deadline_ms);
     if (exit_code == EXIT_DONE) exit_code = add_results(api, report, until_completed, deadline_ms);
     else if (exit_code != EXIT_NO_SERVER && global_options.output == OUTPUT_JSON)
         add_results(api, report, false, deadline_ms);
+    if (exit_code == EXIT_DONE) exit_code = check_tried(report);
     if (exit_code == EXIT_DONE && output_is_for_people()) print_caveats(report);
     return exit_code;
 }
@@ -239,8 +302,9 @@ static int post(struct api *api, const struct manifest_set *set, cJSON **report)
     int count = cJSON_GetArraySize(set->manifests);
     if (options.dry_run) return manifest_set_post(set, api, POST_PLAN, options.if_plan, report);
     g_autoptr(cJSON) trial = NULL;
-    int exit_code =
-        count > 1 ? manifest_set_post(set, api, POST_TRIAL, options.if_plan, &trial) : EXIT_DONE;
+    int exit_code = manifest_set_needs_trial(set)
+                        ? manifest_set_post(set, api, POST_TRIAL, options.if_plan, &trial)
+                        : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
     exit_code = manifest_set_post(set, api, POST_APPLY, options.if_plan, report);
     int applied = cJSON_GetArraySize(json_member(*report, "manifests"));
@@ -303,17 +367,18 @@ static int run_apply(const struct invocation *call)
 
 const struct command apply_command = {
     .name = "apply",
-    .summary = "Create and update children from manifests",
+    .summary = "Create and update services and children from manifests",
     .usage = "-f FILE|DIR [OPTION...]",
     .description =
         "Creates and updates children from manifests. A manifest is a child spec, a list\n"
         "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the same\n"
         "supervisor are merged into one manifest, and each manifest is one deployment.\n"
-        "Several are all checked first; then each succeeds or fails by itself.\n\n"
+        "Several are all checked first; then each succeeds or fails by itself. An entry\n"
+        "with a 'count' is a service.\n\n"
         "  brood apply -f deploy --var release=1.4.2 --rolling 1 --wait\n\n"
         "With --wait the exit code is 0 if the release runs, 4 if another one superseded\n"
-        "it, 5 if a child fits on no node, 6 if it failed, 7 after --timeout, and 10 if it\n"
-        "was rolled back.",
+        "it, 5 if a child fits on no node, 6 if it failed, 7 after --timeout, 10 if it was\n"
+        "rolled back, and 12 if its canaries await 'brood promote'.",
     .options = {manifest_set_options, apply_options},
     .api = API_ON_DEMAND,
     .run = run_apply,

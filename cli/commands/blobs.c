@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 static struct {
-    bool majority;
+    bool majority, missing;
 } options;
 
 static const struct cli_option push_options[] = {
@@ -64,6 +64,12 @@ const struct command push_command = {
     .run = run_push,
 };
 
+static const struct cli_option blobs_options[] = {
+    {"missing", 0, OPTION_FLAG(&options.missing),
+     "List only those whose content the leader does not have, as after a restore"},
+    {0},
+};
+
 static const struct column blob_columns[] = {
     {"SHA256", "sha256", cell_text},
     {"BYTES", "size_bytes", cell_number},
@@ -74,7 +80,8 @@ static const struct column blob_columns[] = {
 
 static int run_blobs(const struct invocation *call)
 {
-    return show_list(call->api, &(struct listing){.path = "/v1/blobs", .columns = blob_columns});
+    const char *path = options.missing ? "/v1/blobs?missing" : "/v1/blobs";
+    return show_list(call->api, &(struct listing){.path = path, .columns = blob_columns});
 }
 
 const struct command blobs_command = {
@@ -84,6 +91,7 @@ const struct command blobs_command = {
     .description =
         "Lists the files that were pushed. One is used while a generation names it that\n"
         "runs or may be returned to. The others go after a day (--blob-grace).",
+    .options = {blobs_options},
     .run = run_blobs,
 };
 

@@ -1,16 +1,17 @@
-/* start, stop, restart, move, rm, signal, reload: operations on children by their names. */
+/* start, stop, restart, move, rm, signal, reload: operations on services and children by name. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
+#include "cli/pages.h"
+#include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
+#include "model/manifest/replica.h"
 #include <stdio.h>
 #include <string.h>
 
 static struct {
     char *node;
-    bool wait, no_wait;
-    int64_t timeout_ms; /* -1: not given */
-} options = {.timeout_ms = -1};
+} options;
 
 static const struct cli_option move_options[] = {
     {"to", 0, OPTION_TEXT(&options.node, "NODE"), "Target node (default: any other node)"},
@@ -18,10 +19,10 @@ static const struct cli_option move_options[] = {
     {0},
 };
 
-static const struct cli_option wait_options[] = {
-    {"wait", 'w', OPTION_FLAG(&options.wait), "Wait for completion (default)"},
-    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
-    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+static const struct cli_option action_options[] = {
+    {"wait", 'w', OPTION_FLAG(&wait_options.wait), "Wait for completion (default)"},
+    {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for completion"},
+    {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
      "Maximum time to wait (default: 30s, plus the child's stop and startup time)"},
     {0},
 };
@@ -34,38 +35,73 @@ struct action {
     enum wait_goal goal;
 };
 
-static void print_outcome(const struct api_response *response, const char *name,
-                          const struct action *action)
+/* An action that has been requested for one name. */
+struct pending {
+    struct resource resource;
+    GPtrArray *children; /* the names to wait for: its own, or those of its replicas */
+    uint64_t index;      /* of the response */
+    int exit_code;
+};
+
+static void pending_clear(void *data)
 {
-    switch (global_options.output) {
-    case OUTPUT_JSON:
-        if (action->goal == WAIT_REMOVED) { /* the last response was a 404 */
-            printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
-            return;
-        }
-        if (response->size > 0) printf("%s\n", response->body);
-        return;
-    case OUTPUT_NAME: printf("%s\n", name); return;
-    case OUTPUT_TABLE:
-    case OUTPUT_WIDE: break;
-    }
-    if (options.no_wait) printf("%s: %s\n", name, action->accepted);
-    else if (action->goal == WAIT_REMOVED) printf("%s: removed\n", name);
-    else show_state_line(name, response->json);
+    struct pending *pending = data;
+    resource_clear(&pending->resource);
+    g_ptr_array_unref(pending->children);
 }
 
-/* `index` is that of the response. */
-static int send_action(struct api *api, const char *name, const struct action *action,
-                       const char *body, uint64_t *index)
+/* `response` has the service or the child. */
+static void print_for_scripts(const struct api_response *response, const char *name,
+                              const struct action *action)
 {
-    g_autofree char *path = api_path("/v1/children/", name, action->suffix);
+    if (global_options.output == OUTPUT_NAME) puts(name);
+    if (global_options.output != OUTPUT_JSON) return;
+    if (action->goal == WAIT_REMOVED) printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
+    else if (response->size > 0) printf("%s\n", response->body);
+}
+
+/* Adds the names of the children that a request for `resource` concerns. With `running`, leaves out
+ * surge replicas, which need not run for long. */
+static int list_children(struct api *api, const struct resource *resource, bool running,
+                         GPtrArray *names)
+{
+    if (resource->service == NULL) {
+        g_ptr_array_add(names, g_strdup(resource->name));
+        return EXIT_DONE;
+    }
+    g_autofree char *path = resource_replicas_path(resource);
+    g_auto(api_response) response = {0};
+    if (!pages_get(api, path, 0, 0, &response)) return api_fail(&response);
+    const cJSON *replica = NULL;
+    cJSON_ArrayForEach(replica, pages_items(&response))
+    {
+        if (!running || !g_str_has_suffix(name_of(replica), SURGE_SUFFIX))
+            g_ptr_array_add(names, g_strdup(name_of(replica)));
+    }
+    return EXIT_DONE;
+}
+
+static int send_action(struct api *api, struct pending *pending, const struct action *action,
+                       const char *body)
+{
+    const struct resource *resource = &pending->resource;
+    int exit_code = resource_resolve(api, &pending->resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (action->goal == WAIT_MOVED && resource->service != NULL) {
+        return command_fail(EXIT_CONFLICT,
+                            "'%s' is a service: move one of its replicas, or use brood rebalance",
+                            resource->name);
+    }
+    g_autofree char *path = resource_path(resource, action->suffix);
     g_auto(api_response) response = {0};
     struct api_request request = {.method = action->method, .path = path, .body = body};
-    int exit_code = EXIT_DONE;
-    if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
-    else if (options.no_wait) print_outcome(&response, name, action);
-    *index = response.index;
-    return exit_code;
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    pending->index = response.index;
+    if (!wait_options.no_wait)
+        return list_children(api, resource, action->goal == WAIT_RUNNING, pending->children);
+    if (output_is_for_people()) printf("%s: %s\n", resource->name, action->accepted);
+    print_for_scripts(&response, resource->name, action);
+    return EXIT_DONE;
 }
 
 /* EXIT_KILLED if the stop needed SIGKILL: a script must not take a killed database for a saved one.
@@ -87,14 +123,40 @@ static int check_stop(struct api *api, const char *name, uint64_t since)
     return exit_code;
 }
 
-static int await_child(struct api *api, const char *name, const struct action *action,
-                       struct wait *wait)
+static int await_child(struct api *api, const struct pending *pending, const char *name,
+                       const struct action *action, struct wait *wait)
 {
+    bool is_replica = pending->resource.service != NULL;
     g_auto(api_response) response = {0};
-    int exit_code = EXIT_DONE;
-    if (wait_child(api, name, wait, &response)) print_outcome(&response, name, action);
-    else exit_code = api_fail(&response);
-    return exit_code;
+    wait->first_fencing_token = 0;
+    /* A replica may have been on its way out, after a scale-down for example. */
+    if (!wait_child(api, name, wait, &response))
+        return is_replica && response.status == 404 ? EXIT_DONE : api_fail(&response);
+    if (output_is_for_people() && action->goal != WAIT_REMOVED)
+        show_state_line(name, response.json);
+    if (!is_replica) print_for_scripts(&response, name, action);
+    return check_stop(api, name, pending->index);
+}
+
+static int await_action(struct api *api, const struct pending *pending, const struct action *action,
+                        struct wait *wait)
+{
+    const struct resource *resource = &pending->resource;
+    int worst = EXIT_DONE;
+    for (guint i = 0; i < pending->children->len && worst != EXIT_NO_SERVER; i++) {
+        int exit_code = await_child(api, pending, pending->children->pdata[i], action, wait);
+        if (exit_code != EXIT_DONE && (worst == EXIT_DONE || worst == EXIT_KILLED))
+            worst = exit_code;
+    }
+    if (worst != EXIT_DONE && worst != EXIT_KILLED) return worst;
+    if (output_is_for_people() && action->goal == WAIT_REMOVED)
+        printf("%s: removed\n", resource->name);
+    if (resource->service == NULL || output_is_for_people()) return worst;
+    g_autofree char *path = resource_path(resource, "");
+    g_auto(api_response) response = {0};
+    if (action->goal != WAIT_REMOVED && !api_get(api, path, &response)) return api_fail(&response);
+    print_for_scripts(&response, resource->name, action);
+    return worst;
 }
 
 /* Sends all requests first, so that they stop and start side by side. */
@@ -102,18 +164,20 @@ static int send_and_await(struct api *api, char **names, int count, const struct
                           const char *body)
 {
     int worst = EXIT_DONE;
-    g_autofree int *sent = g_new0(int, count);
-    g_autofree uint64_t *since = g_new0(uint64_t, count);
+    g_autoptr(GArray) all = g_array_new(FALSE, FALSE, sizeof(struct pending));
+    g_array_set_clear_func(all, pending_clear);
     for (int i = 0; i < count; i++) {
-        sent[i] = send_action(api, names[i], action, body, &since[i]);
-        if (worst == EXIT_DONE) worst = sent[i];
+        struct pending pending = {.resource.name = names[i],
+                                  .children = g_ptr_array_new_with_free_func(g_free)};
+        pending.exit_code = send_action(api, &pending, action, body);
+        if (worst == EXIT_DONE) worst = pending.exit_code;
+        g_array_append_val(all, pending);
     }
-    struct wait wait = wait_for_option(action->goal, options.timeout_ms);
-    for (int i = 0; i < count && !options.no_wait; i++) {
-        if (sent[i] != EXIT_DONE) continue;
-        wait.first_fencing_token = 0;
-        int exit_code = await_child(api, names[i], action, &wait);
-        if (exit_code == EXIT_DONE) exit_code = check_stop(api, names[i], since[i]);
+    struct wait wait = wait_for_option(action->goal, wait_options.timeout_ms);
+    for (guint i = 0; i < all->len && !wait_options.no_wait; i++) {
+        const struct pending *pending = &g_array_index(all, struct pending, i);
+        if (pending->exit_code != EXIT_DONE) continue;
+        int exit_code = await_action(api, pending, action, &wait);
         if (worst == EXIT_DONE) worst = exit_code;
     }
     return worst;
@@ -128,11 +192,12 @@ static int run_start(const struct invocation *call)
 
 const struct command start_command = {
     .name = "start",
-    .summary = "Start stopped children",
+    .summary = "Start stopped services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Starts children that were stopped or have exited.",
+    .description =
+        "Starts children that were stopped or have exited, or all replicas of a service.",
     .arguments = {1, UNLIMITED},
-    .options = {wait_options},
+    .options = {action_options},
     .run = run_start,
 };
 
@@ -145,30 +210,53 @@ static int run_stop(const struct invocation *call)
 
 const struct command stop_command = {
     .name = "stop",
-    .summary = "Stop children",
+    .summary = "Stop services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Stops children. They keep their specs and stay stopped until 'brood start'.",
+    .description =
+        "Stops children, or all replicas of a service at once. They keep their specs and\n"
+        "stay stopped until 'brood start'.",
     .arguments = {1, UNLIMITED},
-    .options = {wait_options},
+    .options = {action_options},
     .run = run_stop,
 };
 
-static int run_restart(const struct invocation *call)
+static int restart_children(struct api *api, GPtrArray *names)
 {
     static const struct action action = {.method = "POST",
                                          .suffix = "/restart",
                                          .accepted = "restart asked for",
                                          .goal = WAIT_RUNNING};
-    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
+    return send_and_await(api, (char **)names->pdata, (int)names->len, &action, NULL);
+}
+
+static int run_restart(const struct invocation *call)
+{
+    g_autoptr(GPtrArray) children = g_ptr_array_new();
+    g_autoptr(cJSON) body = NULL;
+    int exit_code = rollout_body_new(&body);
+    for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++) {
+        resource_autoclear struct resource resource = {.name = call->arguments[i]};
+        exit_code = resource_resolve(call->api, &resource);
+        if (exit_code != EXIT_DONE) break;
+        if (resource.service == NULL) g_ptr_array_add(children, call->arguments[i]);
+        else exit_code = rollout_change(call->api, &resource, "POST", "/restart", body);
+    }
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (pace_is_given() && (int)children->len == call->count)
+        return command_fail(EXIT_USAGE, "--rolling, --stable and --force need a service's name");
+    return restart_children(call->api, children);
 }
 
 const struct command restart_command = {
     .name = "restart",
-    .summary = "Restart children",
+    .summary = "Restart services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Stops children, then starts them in a new epoch.",
+    .description =
+        "Restarts the replicas of a service a few at a time, as its update policy says.\n"
+        "Services are restarted one after the other, up to the first failure. Then all\n"
+        "children that are named, replicas included, are restarted at once.",
     .arguments = {1, UNLIMITED},
-    .options = {wait_options},
+    .options = {pace_options, action_options},
     .run = run_restart,
 };
 
@@ -191,7 +279,7 @@ const struct command move_command = {
     .usage = "NAME [NODE] [OPTION...]",
     .description = "Stops a child, then starts it on another node: brood move web n3",
     .arguments = {1, 2},
-    .options = {move_options, wait_options},
+    .options = {move_options, action_options},
     .run = run_move,
 };
 
@@ -204,22 +292,25 @@ static int run_remove(const struct invocation *call)
 
 const struct command remove_command = {
     .name = "rm",
-    .summary = "Stop and remove children",
+    .summary = "Stop and remove services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Stops children, then removes them with their specs.",
+    .description =
+        "Stops children, or all replicas of a service, then removes them with their specs.",
     .arguments = {1, UNLIMITED},
-    .options = {wait_options},
+    .options = {action_options},
     .run = run_remove,
 };
 
 static int run_signal(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
     const char *name = call->arguments[0], *given = call->arguments[1];
+    resource_autoclear struct resource resource = {.name = name};
+    int exit_code = resource_resolve(call->api, &resource);
+    if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *upper = g_ascii_strup(given, -1);
     g_autofree char *signal =
         g_str_has_prefix(upper, "SIG") ? g_strdup(upper) : g_strconcat("SIG", upper, NULL);
-    g_autofree char *path = api_path("/v1/children/", name, "/signal");
+    g_autofree char *path = resource_path(&resource, "/signal");
     g_autoptr(cJSON) body = cJSON_CreateObject();
     cJSON_AddStringToObject(body, "signal", signal);
     g_autofree char *text = cJSON_PrintUnformatted(body);
@@ -233,9 +324,11 @@ static int run_signal(const struct invocation *call)
 
 const struct command signal_command = {
     .name = "signal",
-    .summary = "Send a signal to a child",
+    .summary = "Send a signal to a service or child",
     .usage = "NAME SIGNAL",
-    .description = "Sends a signal to a child's main process: brood signal web HUP",
+    .description =
+        "Sends a signal to a child's main process, or to that of each running replica of\n"
+        "a service: brood signal web HUP",
     .arguments = {2, 2},
     .run = run_signal,
 };
@@ -246,8 +339,8 @@ const struct command signal_command = {
 #define POLL_MAX_MS 10000
 
 static const struct cli_option reload_options[] = {
-    {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
-    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+    {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for completion"},
+    {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
      "Maximum time to wait for each child (default: 2m)"},
     {0},
 };
@@ -274,19 +367,43 @@ static int await_reload(struct api *api, const char *name, int64_t end_ms,
                         reason != NULL ? reason : "it ended during the reload");
 }
 
-static int reload_child(struct api *api, const char *name)
+/* A replica that was not running has not been asked, and has no `reload`. */
+static int await_replicas_reload(struct api *api, const struct resource *resource, int64_t limit_ms)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "/reload");
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    int worst = list_children(api, resource, false, names);
+    for (guint i = 0; i < names->len && worst != EXIT_NO_SERVER; i++) {
+        g_autofree char *path = api_path("/v1/children/", names->pdata[i], "");
+        g_auto(api_response) response = {0};
+        int exit_code = EXIT_DONE;
+        if (!api_get(api, path, &response) && response.status != 404)
+            exit_code = api_fail(&response);
+        else if (cJSON_IsObject(json_member(response.json, "reload")))
+            exit_code = await_reload(api, names->pdata[i], monotonic_ms() + limit_ms, &response);
+        if (worst == EXIT_DONE) worst = exit_code;
+    }
+    return worst;
+}
+
+static int reload(struct api *api, const char *name)
+{
+    resource_autoclear struct resource resource = {.name = name};
+    int exit_code = resource_resolve(api, &resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path = resource_path(&resource, "/reload");
     g_auto(api_response) response = {0};
     if (!api_send(api, &(struct api_request){.method = "POST", .path = path}, &response))
         return api_fail(&response);
-    int64_t end_ms =
-        monotonic_ms() + (options.timeout_ms >= 0 ? options.timeout_ms : RELOAD_TIMEOUT_MS);
-    int exit_code = options.no_wait ? EXIT_DONE : await_reload(api, name, end_ms, &response);
+    int64_t limit_ms = wait_options.timeout_ms >= 0 ? wait_options.timeout_ms : RELOAD_TIMEOUT_MS;
+    if (!wait_options.no_wait) {
+        exit_code = resource.service != NULL
+                        ? await_replicas_reload(api, &resource, limit_ms)
+                        : await_reload(api, name, monotonic_ms() + limit_ms, &response);
+    }
     if (exit_code != EXIT_DONE) return exit_code;
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
     else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else printf("%s: %s\n", name, options.no_wait ? "asked to reload" : "reloaded");
+    else printf("%s: %s\n", name, wait_options.no_wait ? "asked to reload" : "reloaded");
     return EXIT_DONE;
 }
 
@@ -294,16 +411,17 @@ static int run_reload(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
     for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++)
-        exit_code = reload_child(call->api, call->arguments[i]);
+        exit_code = reload(call->api, call->arguments[i]);
     return exit_code;
 }
 
 const struct command reload_command = {
     .name = "reload",
-    .summary = "Make a child read its configuration again",
+    .summary = "Make a service or child read its configuration again",
     .usage = "NAME... [OPTION...]",
     .description =
-        "Reloads children as their specs say, one after the other, up to the first failure.",
+        "Reloads children as their specs say, one after the other, up to the first failure.\n"
+        "The running replicas of a service are reloaded at once.",
     .arguments = {1, UNLIMITED},
     .options = {reload_options},
     .run = run_reload,

@@ -51,6 +51,7 @@ static char *argument_kind(const char *usage, int position)
 static char *list_path(const char *kind, const char *prefix)
 {
     if (g_strcmp0(kind, "NAME") == 0) return api_path("/v1/children?prefix=", prefix, "");
+    if (g_strcmp0(kind, "SERVICE") == 0) return g_strdup("/v1/services");
     if (g_strcmp0(kind, "NODE") == 0) return g_strdup("/v1/nodes");
     if (g_strcmp0(kind, "DEPLOYMENT") == 0) return g_strdup("/v1/deployments");
     if (g_strcmp0(kind, "GROUP") == 0) return g_strdup("/v1/groups");
@@ -65,7 +66,9 @@ static int offer_names(const char *prefix, const char *kind)
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open(&exit_code);
     global_options.output = OUTPUT_NAME;
-    return api == NULL ? exit_code : show_list(api, &(struct listing){.path = path});
+    if (api == NULL) return exit_code;
+    if (strcmp(kind, "NAME") == 0) show_list(api, &(struct listing){.path = "/v1/services"});
+    return show_list(api, &(struct listing){.path = path});
 }
 
 /* `words` are those between the command's name and `prefix`. */

@@ -1,10 +1,13 @@
-/* history: the generations of a child; diff: between two of them, or manifests and the cluster. */
+/* history: the revisions of a service, or the generations of a child; diff: between two of them, or
+ * between manifests and the cluster. */
 #include "base/message.h"
 #include "cli/command.h"
+#include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_set.h"
 #include "cli/manifest/manifest_vars.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
+#include "cli/resource.h"
 #include "model/json/json.h"
 #include "model/json/yaml.h"
 #include "model/manifest/manifest.h"
@@ -12,10 +15,15 @@
 #include "model/spec/spec_diff.h"
 #include <stdio.h>
 
-static bool get_generations(struct api *api, const char *name, struct api_response *response)
+/* A service's revisions have the same form as a child's generations. */
+static int get_generations(struct api *api, struct resource *resource,
+                           struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "/generations");
-    return api_get(api, path, response);
+    int exit_code = resource_resolve(api, resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path =
+        resource_path(resource, resource->service != NULL ? "/revisions" : "/generations");
+    return api_get(api, path, response) ? EXIT_DONE : api_fail(response);
 }
 
 static const cJSON *newest(const struct api_response *response)
@@ -24,21 +32,22 @@ static const cJSON *newest(const struct api_response *response)
 }
 
 /* NULL after an error message. */
-static const cJSON *find_generation(const struct api_response *response, const char *name,
-                                    uint64_t number)
+static const cJSON *find_generation(const struct api_response *response,
+                                    const struct resource *resource, uint64_t number)
 {
     for (const cJSON *item = newest(response); item != NULL; item = item->next)
         if ((uint64_t)json_number(item, "generation") == number) return item;
     command_fail(EXIT_NOT_FOUND,
-                 "generation %" G_GUINT64_FORMAT " of '%s' is not kept; see brood history %s",
-                 number, name, name);
+                 "%s %" G_GUINT64_FORMAT " of '%s' is not kept; see brood history %s",
+                 resource->service != NULL ? "revision" : "generation", number, resource->name,
+                 resource->name);
     return NULL;
 }
 
 static bool parse_generation(const char *text, uint64_t *number)
 {
     if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL)) return true;
-    command_fail(EXIT_USAGE, "--generation: '%s' is not a number", text);
+    command_fail(EXIT_USAGE, "'%s' is not the number of a revision or generation", text);
     return false;
 }
 
@@ -54,6 +63,8 @@ static void cell_changes(struct table *table, const cJSON *generation)
 {
     g_autoptr(cJSON) diff = generation->next == NULL ? NULL : diff_of(generation->next, generation);
     g_autoptr(GString) text = g_string_new(NULL);
+    if (json_number(generation, "returns_to") > 0)
+        g_string_printf(text, "back to %.0f:", json_number(generation, "returns_to"));
     const cJSON *change = NULL;
     cJSON_ArrayForEach(change, diff)
     {
@@ -67,21 +78,26 @@ static void cell_changes(struct table *table, const cJSON *generation)
 static void cell_deployment(struct table *table, const cJSON *generation)
 {
     const char *id = json_string(generation, "deployment");
-    bool undoes = id != NULL && json_is(generation->next, "deployment", id);
+    bool undoes = id != NULL && json_number(generation, "returns_to") > 0 &&
+                  json_is(generation->next, "deployment", id);
     if (undoes) table_add_format(table, "%s undone", id);
     else table_add(table, id);
 }
 
-static const struct column generation_columns[] = {
-    {"GENERATION", "generation", cell_number}, {"AGE", "at", cell_age},
-    {"DEPLOYMENT", NULL, cell_deployment},     {"BY", "origin", cell_author},
-    {"COMMIT", "origin.git_sha", cell_commit}, {"MESSAGE", "origin.message", cell_first_line},
-    {"CHANGES", NULL, cell_changes},           {0},
-};
-
 /* Adds to each generation its deployment as "origin", if that is still kept. */
-static void print_history(struct api *api, cJSON *generations)
+static void print_history(struct api *api, const struct resource *resource, cJSON *generations)
 {
+    const struct column columns[] = {
+        {resource->service != NULL ? "REVISION" : "GENERATION", "generation", cell_number},
+        {"AGE", "at", cell_age},
+        {"RAN WELL", "ran_well", cell_yes_no},
+        {"DEPLOYMENT", NULL, cell_deployment},
+        {"BY", "origin", cell_author},
+        {"COMMIT", "origin.git_sha", cell_commit},
+        {"MESSAGE", "origin.message", cell_first_line},
+        {"CHANGES", NULL, cell_changes},
+        {0},
+    };
     cJSON *generation = NULL;
     cJSON_ArrayForEach(generation, generations)
     {
@@ -91,7 +107,7 @@ static void print_history(struct api *api, cJSON *generations)
         if (path != NULL && api_get(api, path, &response))
             json_put(generation, "origin", g_steal_pointer(&response.json));
     }
-    show_table(columns_table(generation_columns, generations));
+    show_table(columns_table(columns, generations));
 }
 
 static int run_history(const struct invocation *call)
@@ -99,17 +115,21 @@ static int run_history(const struct invocation *call)
     uint64_t number = 0;
     if (call->count > 1 && !parse_generation(call->arguments[1], &number)) return EXIT_USAGE;
     g_auto(api_response) response = {0};
-    if (!get_generations(call->api, call->arguments[0], &response)) return api_fail(&response);
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
+    int exit_code = get_generations(call->api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
     const cJSON *shown =
-        call->count > 1 ? find_generation(&response, call->arguments[0], number) : response.json;
+        call->count > 1 ? find_generation(&response, &resource, number) : response.json;
     if (shown == NULL) return EXIT_NOT_FOUND;
     if (global_options.output == OUTPUT_JSON) {
         show_json(shown);
     } else if (call->count == 1) {
-        print_history(call->api, json_member(response.json, "items"));
+        print_history(call->api, &resource, json_member(response.json, "items"));
     } else {
-        manifest_vars_escape(json_member(shown, "spec"));
-        g_autofree char *text = yaml_write(json_member(shown, "spec"));
+        const cJSON *spec = json_member(shown, "spec");
+        g_autoptr(cJSON) manifest = manifest_export(resource.service, spec);
+        manifest_vars_escape(manifest);
+        g_autofree char *text = yaml_write(manifest);
         fputs(text, stdout);
     }
     return EXIT_DONE;
@@ -117,10 +137,11 @@ static int run_history(const struct invocation *call)
 
 const struct command history_command = {
     .name = "history",
-    .summary = "List the generations of a child's spec",
-    .usage = "NAME [GENERATION]",
-    .description = "Lists the kept generations of a child's spec, newest first, or prints one of\n"
-                   "them as a manifest.",
+    .summary = "List the revisions of a service or child",
+    .usage = "NAME [NUMBER]",
+    .description = "Lists the kept revisions of a service, or the generations of a child's spec,\n"
+                   "newest first; or prints one of them as a manifest. To return to one, use\n"
+                   "'brood rollback NAME --to NUMBER'.",
     .arguments = {1, 2},
     .run = run_history,
 };
@@ -131,14 +152,16 @@ static int diff_generations(struct api *api, const struct invocation *call, cJSO
 {
     const char *name = call->arguments[0];
     g_auto(api_response) response = {0};
-    if (!get_generations(api, name, &response)) return api_fail(&response);
+    resource_autoclear struct resource resource = {.name = name};
+    int exit_code = get_generations(api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
     uint64_t current = (uint64_t)json_number(newest(&response), "generation");
     uint64_t numbers[] = {MAX(current, 2) - 1, current};
     const cJSON *ends[2];
     for (int i = 0; i < 2; i++) {
         if (call->count > i + 1 && !parse_generation(call->arguments[i + 1], &numbers[i]))
             return EXIT_USAGE;
-        ends[i] = find_generation(&response, name, numbers[i]);
+        ends[i] = find_generation(&response, &resource, numbers[i]);
         if (ends[i] == NULL) return EXIT_NOT_FOUND;
     }
     cJSON *step = cJSON_CreateObject(), *diff = diff_of(ends[0], ends[1]);
@@ -156,6 +179,7 @@ static cJSON *diff_of_new(const Brood__ChildSpec *spec)
 {
     Brood__ChildSpec blank = BROOD__CHILD_SPEC__INIT;
     blank.name = spec->name;
+    blank.service = spec->service;
     cJSON *diff = spec_diff(&blank, spec), *change = NULL;
     cJSON_ArrayForEach(change, diff) cJSON_ReplaceItemInObject(change, "from", cJSON_CreateNull());
     return diff;
@@ -239,13 +263,14 @@ static int run_diff(const struct invocation *call)
 
 const struct command diff_command = {
     .name = "diff",
-    .summary = "Compare manifests with the cluster, or two generations",
+    .summary = "Compare manifests with the cluster, or two revisions",
     .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
-    .description = "Shows what 'brood apply' would change, with old and new values; or how two\n"
-                   "generations of a child differ, by default the last two. -o markdown is for a\n"
-                   "pull request.\n\n"
-                   "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
-                   "and higher after an error.",
+    .description =
+        "Shows what 'brood apply' would change, with old and new values; or how two\n"
+        "revisions of a service or child differ, by default the last two. -o markdown is\n"
+        "for a pull request.\n\n"
+        "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
+        "and higher after an error.",
     .arguments = {0, 3},
     .options = {manifest_set_options},
     .api = API_ON_DEMAND,

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_vars.h"
+#include "cli/resource.h"
 #include "cli/wait/wait.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -204,8 +205,10 @@ static bool may_run_here(const struct draft *child)
 static const char *reason_not_to_try(const struct draft *child, const struct api_response *response)
 {
     if (child->is_job) return "it is a job, and would do its work";
-    if (response->status != 404 && !json_is(response->json, "state", "stopped"))
-        return "the cluster has a child of this name";
+    bool is_stopped = json_is(response->json, "state", "stopped") ||
+                      (json_is(response->json, "desired", "stopped") && /* a service */
+                       json_member(response->json, "state") == NULL);
+    if (response->status != 404 && !is_stopped) return "the cluster has a child of this name";
     return may_run_here(child) ? "it or its supervisor runs on this machine; stop that first"
                                : NULL;
 }
@@ -287,8 +290,10 @@ static int import_check(const struct import *import)
     sigaction(SIGTERM, &action, NULL);
     for (guint i = 0; i < import->children->len && !interrupted; i++) {
         const struct draft *child = import->children->pdata[i];
-        g_autofree char *path =
-            api_path("/v1/children/", child->name, json_member(child->spec, "count") ? "-0" : "");
+        resource_autoclear struct resource resource = {.name = child->name};
+        int resolved = resource_resolve(api, &resource);
+        if (resolved != EXIT_DONE) return resolved;
+        g_autofree char *path = resource_path(&resource, "");
         g_auto(api_response) response = {0};
         if (!api_get(api, path, &response) && response.status != 404) return api_fail(&response);
         const char *danger = reason_not_to_try(child, &response);

@@ -1,8 +1,9 @@
-/* ps: the children, problems first; show: one of them. */
+/* ps: the children, problems first; show: one of them, or a service. */
 #include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
+#include "cli/resource.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -13,12 +14,13 @@
 
 static struct {
     bool watch;
-    char *supervisor, *group, *node, *state, *prefix;
+    char *service, *supervisor, *group, *node, *state, *prefix;
     char **meta;
 } options;
 
 static const struct cli_option ps_options[] = {
     {"watch", 'w', OPTION_FLAG(&options.watch), "Print the list again whenever it changes"},
+    {"service", 0, OPTION_TEXT(&options.service, "NAME"), "Filter by service"},
     {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
     {"group", 'g', OPTION_TEXT(&options.group, "NAME"), "Filter by group"},
     {"node", 'n', OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
@@ -31,21 +33,14 @@ static const struct cli_option ps_options[] = {
 
 static char *list_path(void)
 {
-    const struct {
-        const char *name, *value;
-    } filters[] = {{"supervisor", options.supervisor},
-                   {"group", options.group},
-                   {"node", options.node},
-                   {"state", options.state},
-                   {"prefix", options.prefix}};
-    GString *path = g_string_new("/v1/children");
-    for (size_t i = 0; i < G_N_ELEMENTS(filters); i++) {
-        if (filters[i].value == NULL) continue;
-        g_autofree char *value = url_encode(filters[i].value);
-        g_string_append_printf(path, "%c%s=%s", strchr(path->str, '?') == NULL ? '?' : '&',
-                               filters[i].name, value);
-    }
-    return g_string_free(path, FALSE);
+    const struct api_filter filters[] = {{"service", options.service},
+                                         {"supervisor", options.supervisor},
+                                         {"group", options.group},
+                                         {"node", options.node},
+                                         {"state", options.state},
+                                         {"prefix", options.prefix},
+                                         {0}};
+    return api_list_path("/v1/children", filters);
 }
 
 static void cell_since(struct table *table, const cJSON *child)
@@ -71,6 +66,7 @@ static const struct column wide_columns[] = {
     {"EPOCH", "epoch", cell_positive},
     {"INCARNATION", "incarnation", cell_positive},
     {"GENERATION", "generation", cell_positive},
+    {"REVISION", "revision", cell_positive},
     {"ADDRESS", "address", cell_text},
     {"PORTS", "ports", cell_pairs},
     {"SUPERVISOR", "spec.supervisor", cell_text},
@@ -79,6 +75,13 @@ static const struct column wide_columns[] = {
     {"COMMAND", "spec.command", cell_words},
     {"REASON", "reason", cell_text},
     {0},
+};
+
+static const struct column replica_columns[] = {
+    {"REPLICA", "name", cell_text},        {"STATE", "state", cell_state},
+    {"REVISION", "revision", cell_number}, {"NODE", "node", cell_text},
+    {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
+    {"REASON", "reason", cell_text},       {0},
 };
 
 static char *children_table(cJSON *items, bool wide)
@@ -112,7 +115,28 @@ static void filter_by_meta(struct api_response *response)
     response->body = cJSON_PrintUnformatted(response->json);
 }
 
-static void print_children(struct api_response *response)
+/* Warns of each service of these children that is left on mixed revisions. The warning goes to
+ * stderr, so that the table remains a table. */
+static void warn_of_mixed(struct api *api, const cJSON *children)
+{
+    g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, children)
+    {
+        if (replica_service(item) != NULL) g_hash_table_add(listed, (char *)replica_service(item));
+    }
+    g_auto(api_response) services = {0};
+    if (g_hash_table_size(listed) == 0 || !pages_get(api, "/v1/services", 0, 0, &services)) return;
+    fflush(stdout);
+    cJSON_ArrayForEach(item, pages_items(&services))
+    {
+        if (!json_true(item, "mixed") || !g_hash_table_contains(listed, name_of(item))) continue;
+        g_autofree char *detail = service_mixed_detail(item), *advice = service_mixed_advice(item);
+        fprintf(stderr, "warning: service %s has %s; %s\n", name_of(item), detail, advice);
+    }
+}
+
+static void print_children(struct api *api, struct api_response *response)
 {
     if (options.meta != NULL) filter_by_meta(response);
     cJSON *items = json_member(response->json, "items"), *item = NULL;
@@ -124,6 +148,7 @@ static void print_children(struct api_response *response)
         g_autofree char *text = children_table(items, global_options.output == OUTPUT_WIDE);
         if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
         fputs(text, stdout);
+        warn_of_mixed(api, items);
         if (options.watch && !terminal_has_colours()) putchar('\n');
         break;
     }
@@ -140,7 +165,7 @@ static int watch_children(struct api *api, const char *path)
         bool changed = response.index != index;
         index = MAX(response.index, 1);
         bool many = cJSON_GetArraySize(pages_items(&response)) > 1000;
-        if (changed) print_children(&response);
+        if (changed) print_children(api, &response);
         if (ferror(stdout)) return EXIT_FAILED;
         if (many) index = 0;
         g_usleep((many ? WATCH_PAGES_MS : WATCH_PAUSE_MS) * 1000);
@@ -153,7 +178,7 @@ static int run_ps(const struct invocation *call)
     if (options.watch) return watch_children(call->api, path);
     g_auto(api_response) response = {0};
     if (!pages_get(call->api, path, 0, 0, &response)) return api_fail(&response);
-    print_children(&response);
+    print_children(call->api, &response);
     return EXIT_DONE;
 }
 
@@ -180,30 +205,46 @@ static void show_events(const struct api_response *response)
     }
 }
 
+static int print_service(struct api *api, const struct resource *resource)
+{
+    g_autofree char *path = resource_replicas_path(resource);
+    g_auto(api_response) replicas = {0};
+    if (!pages_get(api, path, 0, 0, &replicas)) return api_fail(&replicas);
+    show_service(resource->service);
+    putchar('\n');
+    cJSON *items = json_member(replicas.json, "items");
+    sort_problems_first(items);
+    show_table(columns_table(replica_columns, items));
+    return EXIT_DONE;
+}
+
 static int run_show(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    g_autofree char *path = api_path("/v1/children/", call->arguments[0], "");
-    g_autofree char *events_path = g_strconcat(path, "/events", NULL);
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
     g_auto(api_response) response = {0}, events = {0};
-    if (!api_get(call->api, path, &response)) {
-        exit_code = api_fail(&response);
-    } else if (global_options.output == OUTPUT_JSON) {
+    int exit_code = resource_get(call->api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (global_options.output == OUTPUT_JSON) {
         printf("%s\n", response.body);
     } else if (global_options.output == OUTPUT_NAME) {
         printf("%s\n", name_of(response.json));
+    } else if (resource.service != NULL) {
+        exit_code = print_service(call->api, &resource);
     } else {
+        g_autofree char *path = resource_path(&resource, "/events");
         show_child(response.json);
-        if (api_get(call->api, events_path, &events)) show_events(&events);
+        if (api_get(call->api, path, &events)) show_events(&events);
     }
     return exit_code;
 }
 
 const struct command show_command = {
     .name = "show",
-    .summary = "Show a child's status, spec and events",
+    .summary = "Show a service or a child",
     .usage = "NAME",
-    .description = "Shows a child's status, spec and recent events.",
+    .description =
+        "Shows a child's status, spec and recent events; or a service's status, template\n"
+        "and replicas.",
     .arguments = {1, 1},
     .run = run_show,
 };

@@ -1,10 +1,9 @@
 /* logs: what a child wrote, and writes. */
 #include "cli/command.h"
 #include "cli/wait/log_follower.h"
+#include "cli/wait/service_logs.h"
 #include <stdio.h>
 
-#define RESUME_LIMIT_MS 30000 /* without any server */
-#define RESUME_PAUSE_MS 300
 #define ANY_EPOCH UINT64_MAX
 
 static struct {
@@ -17,7 +16,7 @@ static const struct cli_option logs_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow),
      "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
-     "Number of most recent lines to show (default: 100)"},
+     "Number of most recent lines to show, of each replica (default: 100)"},
     {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
@@ -42,7 +41,7 @@ static void print_end_reason(struct api *api, const char *name)
 /* Until the child has ended or is removed, whatever becomes of servers meanwhile. */
 static int follow(struct api *api, const char *name, const char *path)
 {
-    struct log_follower follower = {.out = stdout};
+    struct log_follower follower = {0};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     uint64_t index = 0;                 /* the newest that a server has had */
     api_learn_servers(api);
@@ -59,14 +58,14 @@ static int follow(struct api *api, const char *name, const char *path)
         index = MAX(index, response.index);
         int64_t now_ms = monotonic_ms();
         if (response.begun) contact_ms = now_ms;
-        bool lost = behind ||
-                    (response.exit_code == EXIT_NO_SERVER && now_ms - contact_ms < RESUME_LIMIT_MS);
+        bool lost = behind || (response.exit_code == EXIT_NO_SERVER &&
+                               now_ms - contact_ms < LOG_RESUME_LIMIT_MS);
         int exit_code = EXIT_DONE;
         if (removed && options.epoch == ANY_EPOCH) print_end_reason(api, name);
         else if (!removed && !lost) exit_code = api_fail(&response);
         if (removed || !lost) return exit_code;
         log_follower_begin_again(&follower);
-        g_usleep(RESUME_PAUSE_MS * 1000);
+        g_usleep(LOG_RESUME_PAUSE_MS * 1000);
     }
 }
 
@@ -130,33 +129,53 @@ static int find_previous_epoch(struct api *api, const char *name)
     return EXIT_DONE;
 }
 
-static int run_logs(const struct invocation *call)
+static int print_child(struct api *api, const struct resource *child, const char *query)
 {
-    int exit_code = EXIT_DONE;
-    if (global_options.output == OUTPUT_JSON)
-        return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
-    g_autofree char *name = url_encode(call->arguments[0]);
-    g_autofree char *stream = url_encode(options.stream == NULL ? "both" : options.stream);
+    g_autofree char *logs = resource_path(child, "/logs");
     g_autoptr(GString) path = g_string_new(NULL);
-    g_string_printf(path, "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT, name, stream,
-                    options.tail);
+    g_string_printf(path, "%s?%s&tail=%" G_GUINT64_FORMAT, logs, query, options.tail);
     if (options.follow) g_string_append(path, "&until_end");
-    if (options.timestamps) g_string_append(path, "&timestamps");
-    if (options.previous) exit_code = find_previous_epoch(call->api, call->arguments[0]);
+    int exit_code = options.previous ? find_previous_epoch(api, child->name) : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.epoch != ANY_EPOCH)
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, options.epoch);
-    if (!options.follow && options.epoch == ANY_EPOCH)
-        mention_earlier_run(call->api, call->arguments[0]);
-    return options.follow ? follow(call->api, call->arguments[0], path->str)
-                          : read_once(call->api, path->str);
+    if (!options.follow && options.epoch == ANY_EPOCH) mention_earlier_run(api, child->name);
+    return options.follow ? follow(api, child->name, path->str) : read_once(api, path->str);
+}
+
+static int print_service(struct api *api, const struct resource *service, const char *query)
+{
+    if (options.previous || options.epoch != ANY_EPOCH) {
+        return command_fail(EXIT_USAGE,
+                            "--previous and --epoch need the name of one replica; see brood ps "
+                            "--service %s",
+                            service->name);
+    }
+    return options.follow ? service_logs_follow(api, service, query, options.tail)
+                          : service_logs_print(api, service, query, options.tail);
+}
+
+static int run_logs(const struct invocation *call)
+{
+    if (global_options.output == OUTPUT_JSON)
+        return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
+    /* Output can be read while the cluster has no leader. */
+    resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};
+    int exit_code = resource_resolve(call->api, &resource);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *stream = url_encode(options.stream == NULL ? "both" : options.stream);
+    g_autofree char *query =
+        g_strconcat("stream=", stream, options.timestamps ? "&timestamps" : "", NULL);
+    return resource.service != NULL ? print_service(call->api, &resource, query)
+                                    : print_child(call->api, &resource, query);
 }
 
 const struct command logs_command = {
     .name = "logs",
-    .summary = "Print a child's output",
+    .summary = "Print the output of a service or child",
     .usage = "NAME [OPTION...]",
-    .description = "Prints a child's output.",
+    .description = "Prints a child's output, or that of all replicas of a service with the\n"
+                   "replica's name before each line.",
     .arguments = {1, 1},
     .options = {logs_options},
     .run = run_logs,

@@ -1,7 +1,8 @@
-/* secret: list, set and remove the secrets of children; make a key to seal them with. */
+/* secret: list, set and remove the secrets of services and children; make a sealing key. */
 #include "base/files/new_file.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/rollout_request.h"
 #include "cli/secret_input.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -25,9 +26,10 @@ static const struct column secret_columns[] = {
 
 static int run_secret(const struct invocation *call)
 {
-    g_autofree char *path = api_path("/v1/children/", call->arguments[0], "");
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
     g_auto(api_response) response = {0};
-    if (!api_get(call->api, path, &response)) return api_fail(&response);
+    int exit_code = resource_get(call->api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
     const cJSON *secrets = json_member(json_member(response.json, "spec"), "secrets"),
                 *secret = NULL;
     g_autofree char *text = cJSON_PrintUnformatted(secrets);
@@ -40,23 +42,30 @@ static int run_secret(const struct invocation *call)
 
 const struct command secret_command = {
     .name = "secret",
-    .summary = "List a child's secrets, without their values",
+    .summary = "List secrets, without their values",
     .usage = "NAME",
-    .description = "Lists a child's secrets, and when they were set. Nothing shows their values.\n"
-                   "See also 'brood secret set', 'brood secret rm' and 'brood secret key'.",
+    .description =
+        "Lists the secrets of a service or child, and when they were set. Nothing shows\n"
+        "their values. See also 'brood secret set', 'secret rm' and 'secret key'.",
     .arguments = {1, 1},
     .run = run_secret,
 };
+
+/* Replaces the member "secrets" with one that sets the variable, or with a NULL `value` removes it.
+ */
+static void put_secret(cJSON *object, const char *variable, const char *value)
+{
+    cJSON *secrets = json_put(object, "secrets", cJSON_CreateObject());
+    if (value != NULL) cJSON_AddStringToObject(secrets, variable, value);
+    else cJSON_AddNullToObject(secrets, variable);
+}
 
 /* Writes back the spec of `child` with one secret changed, unless the child has changed since. */
 static bool put_back(struct api *api, const char *path, cJSON *child, const char *variable,
                      const char *value, struct api_response *response)
 {
     cJSON *spec = json_member(child, "spec");
-    cJSON_DeleteItemFromObjectCaseSensitive(spec, "secrets");
-    cJSON *secrets = cJSON_AddObjectToObject(spec, "secrets");
-    if (value != NULL) cJSON_AddStringToObject(secrets, variable, value);
-    else cJSON_AddNullToObject(secrets, variable);
+    put_secret(spec, variable, value);
     g_autofree char *body = cJSON_PrintUnformatted(spec);
     g_autofree char *condition =
         g_strdup_printf("If-Match: \"%.0f\"", json_number(child, "modify_index"));
@@ -65,8 +74,7 @@ static bool put_back(struct api *api, const char *path, cJSON *child, const char
     return api_send(api, &request, response);
 }
 
-/* `value` NULL removes it. */
-static int change(struct api *api, const char *name, const char *variable, const char *value)
+static int change_child(struct api *api, const char *name, const char *variable, const char *value)
 {
     g_autofree char *path = api_path("/v1/children/", name, "");
     g_auto(api_response) before = {0}, after = {0};
@@ -76,12 +84,32 @@ static int change(struct api *api, const char *name, const char *variable, const
         if (after.status != 412 || tries == TRIES) return api_fail(&after);
     }
     bool same = json_number(before.json, "generation") == json_number(after.json, "generation");
-    if (same && value == NULL)
-        return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, variable);
     const char *outcome = same ? "unchanged" : value != NULL ? "set" : "removed";
     if (global_options.output == OUTPUT_JSON) puts(g_strchomp(after.body));
     else printf("%s: %s %s\n", name, variable, outcome);
     return EXIT_DONE;
+}
+
+/* `value` NULL removes it. */
+static int change(struct api *api, const char *name, const char *variable, const char *value)
+{
+    resource_autoclear struct resource resource = {.name = name};
+    g_auto(api_response) response = {0};
+    int exit_code = resource_get(api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (replica_service(response.json) != NULL && resource.service == NULL) {
+        return command_fail(EXIT_CONFLICT,
+                            "'%s' is a replica; change the secret of its service '%s'", name,
+                            replica_service(response.json));
+    }
+    if (value == NULL &&
+        json_member(json_member_at(response.json, "spec.secrets"), variable) == NULL)
+        return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, variable);
+    if (resource.service == NULL) return change_child(api, name, variable, value);
+    g_autoptr(cJSON) body = NULL;
+    exit_code = rollout_body_new(&body);
+    put_secret(body, variable, value);
+    return exit_code == EXIT_DONE ? rollout_change(api, &resource, "PATCH", "", body) : exit_code;
 }
 
 static int run_secret_set(const struct invocation *call)
@@ -98,12 +126,15 @@ static int run_secret_set(const struct invocation *call)
 
 const struct command secret_set_command = {
     .name = "secret set",
-    .summary = "Set a child's secret from standard input",
-    .usage = "NAME VARIABLE",
-    .description = "Sets a secret from standard input; on a terminal, asks for it without echo.\n"
-                   "A running child is restarted if the value is new.\n\n"
-                   "  brood secret set web DB_PASSWORD <password.txt",
+    .summary = "Set a secret from standard input",
+    .usage = "NAME VARIABLE [OPTION...]",
+    .description =
+        "Sets a secret from standard input; on a terminal, asks for it without echo.\n"
+        "If the value is new, a running child is restarted. A service rolls it out as a\n"
+        "new revision, and the command waits for that.\n\n"
+        "  brood secret set web DB_PASSWORD <password.txt",
     .arguments = {2, 2},
+    .options = {rollout_wait_options},
     .run = run_secret_set,
 };
 
@@ -114,11 +145,13 @@ static int run_secret_remove(const struct invocation *call)
 
 const struct command secret_remove_command = {
     .name = "secret rm",
-    .summary = "Remove a child's secret",
-    .usage = "NAME VARIABLE",
-    .description = "Removes a secret. A running child is restarted.\n\n"
+    .summary = "Remove a secret",
+    .usage = "NAME VARIABLE [OPTION...]",
+    .description = "Removes a secret. A running child is restarted. A service rolls out a new\n"
+                   "revision, and the command waits for that.\n\n"
                    "  brood secret rm web DB_PASSWORD",
     .arguments = {2, 2},
+    .options = {rollout_wait_options},
     .run = run_secret_remove,
 };
 

@@ -79,11 +79,13 @@ static cJSON *judge_with_servers(struct api *api, struct status_known known)
 
 static cJSON *get_status(struct api *api, int *exit_code)
 {
-    g_auto(api_response) cluster = {0}, supervisors = {0}, nodes = {0}, page = {0}, paused = {0};
+    g_auto(api_response) cluster = {0}, supervisors = {0}, services = {0}, nodes = {0};
+    g_auto(api_response) page = {0}, paused = {0};
     g_autoptr(cJSON) children = cJSON_CreateArray();
     const struct api_response *failed = NULL;
     if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
     else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
+    else if (!pages_get(api, "/v1/services", 0, 0, &services)) failed = &services;
     else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
     else if (!get_children(api, children, &page)) failed = &page;
     else if (!pages_get(api, "/v1/deployments?state=paused", 0, 0, &paused)) failed = &paused;
@@ -93,6 +95,7 @@ static cJSON *get_status(struct api *api, int *exit_code)
     }
     struct status_known known = {.cluster = cluster.cluster,
                                  .supervisors = pages_items(&supervisors),
+                                 .services = pages_items(&services),
                                  .nodes = pages_items(&nodes),
                                  .children = children,
                                  .paused = pages_items(&paused)};

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "cli/api.h"
 #include "cli/command.h"
+#include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_vars.h"
 #include "model/json/json.h"
 #include "model/json/yaml.h"
@@ -46,7 +47,9 @@ static cJSON *unwrap(cJSON *document)
         cJSON *inside = json_member(document, wrappings[i]);
         bool wrapped = i == 0 ? cJSON_IsObject(inside) : cJSON_IsArray(inside);
         if (!wrapped || cJSON_HasObjectItem(document, "command")) continue;
-        cJSON_DetachItemViaPointer(document, inside);
+        if (i == 0 && json_member(document, "replicas") != NULL)
+            inside = manifest_export(document, inside);
+        else cJSON_DetachItemViaPointer(document, inside);
         cJSON_Delete(document);
         if (i == 0) manifest_vars_escape(inside); /* it has been filled in already */
         return inside;
@@ -225,9 +228,13 @@ static cJSON *find_manifest(const cJSON *manifests, const char *supervisor, cons
     return NULL;
 }
 
-/* The joined manifest must stay within the limit, except that pruning needs all children in one. */
+/* The joined manifest must have one update policy and stay within the limit, except that pruning
+ * needs all children in one. */
 static bool may_join(const cJSON *to, const cJSON *from)
 {
+    if (json_true(to, "prune") || json_true(from, "prune")) return true;
+    const cJSON *policy = json_member(to, "update"), *other = json_member(from, "update");
+    if (policy != NULL && other != NULL && !cJSON_Compare(policy, other, true)) return false;
     double count = 0;
     const cJSON *const both[] = {children_of(to), children_of(from)};
     for (size_t i = 0; i < G_N_ELEMENTS(both); i++) {
@@ -238,7 +245,7 @@ static bool may_join(const cJSON *to, const cJSON *from)
             count += cJSON_IsNumber(copies) ? copies->valuedouble : 1;
         }
     }
-    return count <= LIMIT_MANIFEST_CHILDREN || json_true(to, "prune") || json_true(from, "prune");
+    return count <= LIMIT_MANIFEST_CHILDREN;
 }
 
 static void move_child(cJSON *from, cJSON *child, cJSON *to)

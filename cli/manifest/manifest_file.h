@@ -7,8 +7,8 @@
 #include <stdbool.h>
 
 /* Adds a document to the array `manifests`, and takes ownership of it. A manifest is added as it
- * is; loose children are gathered in one manifest without settings. Lists of either, and children
- * as the API shows them, are accepted too. */
+ * is; loose children are gathered in one manifest without settings. Lists of either, and services
+ * and children as the API shows them, are accepted too. */
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 
 /* Reads a file ("-" is standard input), or a folder's .json, .yaml and .yml files in name order.
@@ -18,7 +18,8 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
 
 /* Once all is read: manifests of the same supervisor become one, and a child without a manifest
  * goes into that of its supervisor, where there is one. Alone, each would be refused for what the
- * other brings, or prune it. False: they contradict each other. */
+ * other brings, or prune it. Manifests with different values of `update` stay apart,
+ * unless one of them prunes. False: they contradict each other. */
 bool manifests_join(cJSON *manifests, GHashTable *files, GError **error);
 
 /* Pure. Locates what a server refused: "shop.yaml: child 'web'" if `*field` (a JSON Pointer, or

@@ -3,6 +3,7 @@
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/manifest_vars.h"
 #include "cli/options/field_options.h"
+#include "cli/output/show.h"
 #include "cli/secret_input.h"
 #include "model/manifest/manifest.h"
 #include <string.h>
@@ -36,6 +37,8 @@ const struct cli_option manifest_set_options[] = {
      "Who deploys (default: your login name)"},
     {"rolling", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.max_parallel", "N"),
      "Replace N children at a time (update.max_parallel)"},
+    {"canary", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.canary", "N"),
+     "Update N replicas of each service, then pause for 'brood promote' (update.canary)"},
     {"stable", 0, OPTION_DURATION(&options.stable_ms),
      "How long a new process must stay ready (update.stable_ms)"},
     {"deadline", 0,
@@ -220,9 +223,12 @@ int manifest_set_read(struct manifest_set *set, bool offline)
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GError) error = NULL;
     if (options.files == NULL) return command_fail(EXIT_USAGE, "no manifest given: -f FILE|DIR");
-    for (char **file = options.files; *file != NULL; file++)
+    set->may_be_partial = !json_true(options.of_manifest, "prune");
+    for (char **file = options.files; *file != NULL; file++) {
         if (!manifests_read(set->manifests, set->files, *file, &error))
             return command_fail(EXIT_USAGE, "%s", error->message);
+        if (g_file_test(*file, G_FILE_TEST_IS_DIR)) set->may_be_partial = false;
+    }
     int exit_code = fill_in(set);
     if (exit_code != EXIT_DONE) return exit_code;
     if (!read_secrets(set, offline, &error) || !manifests_join(set->manifests, set->files, &error))
@@ -299,6 +305,37 @@ static int check_no_overlap(const cJSON *report)
     return EXIT_DONE;
 }
 
+/* What an owner's manifest omits may be in another of that owner's files. */
+static bool prunes_blindly(const struct manifest_set *set, const cJSON *manifest)
+{
+    return set->may_be_partial && json_true(manifest, "prune") &&
+           json_string(manifest, "owner") != NULL;
+}
+
+static int check_pruning(const struct manifest_set *set, const cJSON *manifest, const cJSON *result)
+{
+    g_autoptr(cJSON) names = cJSON_CreateArray();
+    const cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(result, "plan"))
+    {
+        if (json_is(step, "action", "delete"))
+            cJSON_AddItemToArray(names, cJSON_CreateString(json_string_or_empty(step, "name")));
+    }
+    if (names->child == NULL || !prunes_blindly(set, manifest)) return EXIT_DONE;
+    const char *field = NULL;
+    g_autofree char *place = manifest_place(manifest, set->files, &field),
+                    *list = words_text(names);
+    return command_fail(EXIT_CONFLICT,
+                        "%s: 'prune' would remove %s, which another file of the owner '%s' may "
+                        "list: give the folder with all of its files, or confirm with --prune",
+                        place, list, json_string(manifest, "owner"));
+}
+
+bool manifest_set_needs_trial(const struct manifest_set *set)
+{
+    return cJSON_GetArraySize(set->manifests) > 1 || prunes_blindly(set, set->manifests->child);
+}
+
 int manifest_set_post(const struct manifest_set *set, struct api *api, enum manifest_post how,
                       const char *plan_ids, cJSON **report)
 {
@@ -317,6 +354,8 @@ int manifest_set_post(const struct manifest_set *set, struct api *api, enum mani
             .method = "POST", .path = path, .body = body, .retries_conflict = how != POST_PLAN};
         g_auto(api_response) response = {0};
         if (!api_send(api, &request, &response)) return refuse(set, manifest, &response);
+        int exit_code = how == POST_APPLY ? EXIT_DONE : check_pruning(set, manifest, response.json);
+        if (exit_code != EXIT_DONE) return exit_code;
         add_result(*report, g_steal_pointer(&response.json), manifest, set->files);
     }
     return how == POST_APPLY ? EXIT_DONE : check_no_overlap(*report);

@@ -13,6 +13,8 @@ bool manifest_set_is_given(void);
 struct manifest_set {
     cJSON *manifests;  /* as POST /v1/apply takes them */
     GHashTable *files; /* see manifests_read */
+    /* It may be only a part of an owner's files: no folder was given, and no --prune. */
+    bool may_be_partial;
 };
 void manifest_set_clear(struct manifest_set *set);
 #define manifest_set_autoclear __attribute__((cleanup(manifest_set_clear)))
@@ -21,6 +23,9 @@ void manifest_set_clear(struct manifest_set *set);
  * server would. Needs no cluster. Returns the exit code; the caller clears `set` in any case.
  * `offline`: it will not be posted, so the sources of secrets are not read. */
 int manifest_set_read(struct manifest_set *set, bool offline);
+
+/* Must a dry run succeed before the first manifest is applied? */
+bool manifest_set_needs_trial(const struct manifest_set *set);
 
 enum manifest_post {
     POST_PLAN,

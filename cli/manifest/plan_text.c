@@ -11,6 +11,14 @@ unsigned plan_count(const cJSON *report, const char *action)
     return count;
 }
 
+char *plan_replicas_text(const cJSON *step)
+{
+    double before = json_number(step, "previous_count"), after = json_number(step, "count");
+    if (!json_true(step, "service")) return g_strdup("");
+    if (before == after || json_is(step, "action", "create")) return g_strdup_printf("%.0f", after);
+    return g_strdup_printf("%.0f -> %.0f", before, after);
+}
+
 char *plan_left_over(const cJSON *report)
 {
     int count = cJSON_GetArraySize(json_member(report, "left_over"));
@@ -51,9 +59,27 @@ static void add_diff(GString *text, enum plan_style style, const cJSON *diff)
     }
 }
 
+/* The changes of a service that are not changes of its template, and so have no diff. */
+static void add_service_changes(GString *text, enum plan_style style, const cJSON *step)
+{
+    static const struct {
+        const char *change, *line;
+    } lines[] = {{"update", "    the update policy changes"},
+                 {"start_first", "    start_first changes"},
+                 {"replicas", "    some replicas are missing or outdated"}};
+    const cJSON *change = NULL;
+    cJSON_ArrayForEach(change, json_member(step, "changes"))
+    {
+        for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
+            if (g_strcmp0(cJSON_GetStringValue(change), lines[i].change) == 0)
+                add_line(text, style, '!', lines[i].line);
+    }
+}
+
 static bool is_alike(const cJSON *step, const cJSON *other)
 {
-    static const char *const fields[] = {"action", "restarts", "reloads", "moves", "diff"};
+    static const char *const fields[] = {"action",  "restarts", "reloads", "moves",         "diff",
+                                         "changes", "service",  "count",   "previous_count"};
     for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
         const cJSON *a = json_member(step, fields[i]), *b = json_member(other, fields[i]);
         if (a != b && !cJSON_Compare(a, b, true)) return false;
@@ -73,9 +99,12 @@ static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON 
                            json_true(step, "restarts") ? ", restart" : "",
                            json_true(step, "reloads") ? ", reload" : "",
                            json_true(step, "moves") ? ", move" : "");
+    g_autofree char *replicas = plan_replicas_text(step);
+    if (*replicas != '\0') g_string_append_printf(head, " (replicas: %s)", replicas);
     bool creates = json_is(step, "action", "create"), deletes = json_is(step, "action", "delete");
     add_line(text, style, creates ? '+' : deletes ? '-' : '!', head->str);
     add_diff(text, style, json_member(step, "diff"));
+    add_service_changes(text, style, step);
     return next;
 }
 

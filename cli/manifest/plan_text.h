@@ -8,12 +8,15 @@
 
 enum plan_style { PLAN_PLAIN, PLAN_COLOURED, PLAN_MARKDOWN };
 
-/* Neighbours with the same changes, such as replicas, are shown together. */
+/* Neighbours with the same changes are shown together. */
 char *plan_text(const cJSON *report, enum plan_style style);
 
+/* The replicas of a service's step: "3", or "2 -> 3" if their number changes. "" for a child. */
+char *plan_replicas_text(const cJSON *step);
 /* How many steps have this action. */
 unsigned plan_count(const cJSON *report, const char *action);
-/* A line on the children that keep running although the manifests leave them out, or "". */
+/* A line on the services and children that keep running although the manifests leave them out, or
+ * "". */
 char *plan_left_over(const cJSON *report);
 
 #endif

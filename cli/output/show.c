@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/output/human.h"
 #include "cli/pages.h"
+#include "cli/resource.h"
 #include <glib.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,10 +14,26 @@ static const struct {
     unsigned colour;
 } states[] = {
     /* Problems first: this is the order of lists, too. */
-    {"failed", 31},   {"backoff", 31}, {"lost", 31},      {"unknown", 35},
-    {"silent", 35},   {"pending", 33}, {"stopping", 33},  {"starting", 33},
-    {"draining", 33}, {"leaving", 33}, {"drained", 36},   {"left", 36},
-    {"running", 32},  {"ready", 32},   {"completed", 36}, {"stopped", 36},
+    {"failed", 31},
+    {"backoff", 31},
+    {"lost", 31},
+    {"unknown", 35},
+    {"silent", 35},
+    {"pending", 33},
+    {"stopping", 33},
+    {"starting", 33},
+    {"draining", 33},
+    {"leaving", 33},
+    {"drained", 36},
+    {"left", 36},
+    {"running", 32},
+    {"ready", 32},
+    {"completed", 36},
+    {"stopped", 36},
+    /* Of services. */
+    {"mixed", 31},
+    {"degraded", 33},
+    {"updating", 33},
 };
 
 unsigned state_rank(const char *state)
@@ -263,6 +280,9 @@ void show_child(const cJSON *child)
     g_autofree char *age = age_text(json_string(child, "started_at"), (int64_t)clock_wall_ms());
     field("name", "%s", json_string_or(spec, "name", ""));
     field("state", "%s", message);
+    if (replica_service(child) != NULL)
+        field("replica of", "%s, revision %.0f", replica_service(child),
+              json_number(child, "revision"));
     field("says", "%s", json_string_or(child, "status_text", ""));
     const cJSON *reload = json_member(child, "reload");
     field("last reload", "%s",
@@ -304,6 +324,46 @@ void show_place(const cJSON *place)
         field("epoch", "%.0f", json_number(place, "epoch"));
         field("fence", "%.0f", json_number(place, "fence"));
     }
+}
+
+/* ---------------------------------------------------------------- a service */
+
+const char *service_state(const cJSON *service)
+{
+    if (json_true(service, "mixed")) return "mixed";
+    if (json_string(service, "deployment") != NULL) return "updating";
+    if (json_is(service, "desired", "stopped")) return "stopped";
+    return json_number(service, "ready") < json_number(service, "count") ? "degraded" : "ready";
+}
+
+void show_service_line(const cJSON *service)
+{
+    const char *name = json_string_or_empty(service, "name");
+    printf("%s: revision %.0f, %.0f of %.0f replicas are ready", name,
+           json_number(service, "revision"), json_number(service, "ready"),
+           json_number(service, "count"));
+    if (json_is(service, "desired", "stopped")) printf("; it is stopped: brood start %s", name);
+    putchar('\n');
+}
+
+void show_service(const cJSON *service)
+{
+    field("name", "%s", json_string_or(service, "name", ""));
+    field("state", "%s", service_state(service));
+    if (json_true(service, "mixed")) {
+        g_autofree char *detail = service_mixed_detail(service);
+        g_autofree char *advice = service_mixed_advice(service);
+        field("problem", "%s; %s", detail, advice);
+    }
+    field("replicas", "%.0f of %.0f are ready%s", json_number(service, "ready"),
+          json_number(service, "count"), json_true(service, "per_node") ? ", one per node" : "");
+    field("revision", "%.0f%s", json_number(service, "revision"),
+          json_true(service, "ran_well") ? ", which ran well" : "");
+    field("deployment", "%s", json_string_or(service, "deployment", ""));
+    field("desired", "%s", json_string_or(service, "desired", ""));
+    pairs_field("update", json_member(service, "update"));
+    if (json_true(service, "start_first")) field("start first", "yes");
+    show_spec(json_member(service, "spec"));
 }
 
 /* ---------------------------------------------------------------- events */

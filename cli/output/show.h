@@ -1,4 +1,4 @@
-/* show.h — how children, places and events are printed for people. */
+/* show.h — how services, children, places and events are printed for people. */
 #ifndef BROOD_CLI_OUTPUT_SHOW_H
 #define BROOD_CLI_OUTPUT_SHOW_H
 
@@ -33,6 +33,12 @@ void show_state_line(const char *name, const cJSON *child);
 void show_place(const cJSON *place);
 /* All of a child. */
 void show_child(const cJSON *child);
+/* "web: revision 3, 2 of 2 replicas are ready", with advice if it is stopped. */
+void show_service_line(const cJSON *service);
+/* All of a service but its replicas. */
+void show_service(const cJSON *service);
+/* Pure. One word for a service: mixed, updating, stopped, degraded or ready. Static. */
+const char *service_state(const cJSON *service);
 /* One event on one line; pure: newly allocated, without the line's end. */
 char *event_line(const cJSON *event);
 

@@ -8,10 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TAIL_ALL 1000000      /* the most that a server takes */
-#define RESUME_LIMIT_MS 30000 /* without any server: the job goes on meanwhile */
-#define RESUME_PAUSE_MS 300
-
 bool job_parse_wait(const struct cli_option *option, const char *text, GError **error)
 {
     enum wait_option *wait = option->value.target;
@@ -69,11 +65,11 @@ static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 static void show_output(struct api *api, const char *path, uint64_t epoch, int64_t deadline_ms)
 {
     g_autofree char *logs =
-        g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, TAIL_ALL, epoch);
-    struct log_follower follower = {.out = stdout};
+        g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, LOG_TAIL_ALL, epoch);
+    struct log_follower follower = {0};
     int64_t contact_ms = monotonic_ms(), now_ms = contact_ms;
     uint64_t end_index = 0;
-    while (now_ms < deadline_ms && now_ms - contact_ms < RESUME_LIMIT_MS) {
+    while (now_ms < deadline_ms && now_ms - contact_ms < LOG_RESUME_LIMIT_MS) {
         g_autofree char *query = log_follower_path(&follower, logs);
         struct api_request request = {.method = "GET", .path = query};
         g_auto(api_response) response = {0};
@@ -89,7 +85,7 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
         if (contact || (none && end_index == 0)) contact_ms = now_ms;
         if (!again) return;
         log_follower_begin_again(&follower);
-        g_usleep(RESUME_PAUSE_MS * 1000);
+        g_usleep(LOG_RESUME_PAUSE_MS * 1000);
     }
 }
 
@@ -147,9 +143,9 @@ int job_await(struct api *api, const struct job *job, struct api_response *respo
         int64_t limit_ms =
             unplaced ? MIN(watch.deadline_ms, watch.place_deadline_ms) : watch.deadline_ms;
         if (!wait_for_change(api, path, index, limit_ms, response) || response->status == 404) {
-            if (response->exit_code != EXIT_NO_SERVER || now_ms - contact_ms >= RESUME_LIMIT_MS)
+            if (response->exit_code != EXIT_NO_SERVER || now_ms - contact_ms >= LOG_RESUME_LIMIT_MS)
                 return api_fail(response);
-            g_usleep(RESUME_PAUSE_MS * 1000);
+            g_usleep(LOG_RESUME_PAUSE_MS * 1000);
             continue;
         }
         contact_ms = monotonic_ms();

@@ -14,6 +14,12 @@ char *log_follower_path(const struct log_follower *follower, const char *path)
                        NULL);
 }
 
+static void show(const struct log_follower *follower, const char *bytes, size_t size)
+{
+    if (follower->on_text != NULL) follower->on_text(bytes, size, follower->data);
+    else fwrite(bytes, 1, size, stdout);
+}
+
 /* A line begins. Is it to be shown? */
 static void begin_line(struct log_follower *follower)
 {
@@ -44,17 +50,17 @@ void log_follower_feed(const char *bytes, size_t size, void *data)
         }
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         const char *next = newline != NULL ? newline + 1 : end;
-        if (!follower->hidden) fwrite(at, 1, (size_t)(next - at), follower->out);
+        if (!follower->hidden) show(follower, at, (size_t)(next - at));
         follower->in_line = newline == NULL;
         at = next;
     }
-    fflush(follower->out);
+    fflush(stdout);
 }
 
 void log_follower_begin_again(struct log_follower *follower)
 {
     if (follower->in_line && !follower->hidden) {
-        fputc('\n', follower->out);
+        show(follower, "\n", 1);
         follower->lines -= 1;
     }
     follower->again = follower->lines;

@@ -8,10 +8,16 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#define LOG_POSITION_SIZE 48 /* "EPOCH.MS" */
+#define LOG_POSITION_SIZE 48      /* "EPOCH.MS" */
+#define LOG_TAIL_ALL 1000000      /* the most that a server takes */
+#define LOG_RESUME_LIMIT_MS 30000 /* how long following goes on without any server */
+#define LOG_RESUME_PAUSE_MS 300
 
 struct log_follower {
-    FILE *out;
+    /* Receives the output in parts that are not empty and end at the end of a line at the latest.
+     * NULL: it goes to stdout. */
+    void (*on_text)(const char *bytes, size_t size, void *data);
+    void *data;
     char position[LOG_POSITION_SIZE]; /* of the last line that was begun; "": of none */
     unsigned lines;                   /* with that position, that were shown … */
     unsigned again;                   /* … and that come once more */

@@ -25,12 +25,24 @@ static bool only_lacks_nodes(const cJSON *failing)
     return cJSON_GetArraySize(failing) > 0;
 }
 
+static bool awaits_promotion(const cJSON *deployment)
+{
+    return json_is(deployment, "state", "paused") && json_true(deployment, "awaits_promotion") &&
+           cJSON_GetArraySize(json_member(deployment, "failing")) == 0;
+}
+
+static bool rolls_itself_back(const cJSON *deployment)
+{
+    return json_true(deployment, "rolling_back") || json_is(deployment, "state", "rolled_back");
+}
+
 int rollout_exit_code(const cJSON *deployment, bool returns)
 {
     const cJSON *failing = json_member(deployment, "failing");
     if (json_is(deployment, "state", "succeeded")) return EXIT_DONE;
     if (json_is(deployment, "state", "rolled_back")) return returns ? EXIT_DONE : EXIT_ROLLED_BACK;
     if (json_is(deployment, "state", "running")) return ROLLOUT_GOES_ON;
+    if (awaits_promotion(deployment)) return EXIT_AWAITS_PROMOTION;
     if (json_is(deployment, "state", "paused") && cJSON_GetArraySize(failing) == 0)
         return ROLLOUT_GOES_ON; /* by somebody who may resume it */
     if (json_string(deployment, "superseded_by") != NULL) return EXIT_CONFLICT;
@@ -39,8 +51,10 @@ int rollout_exit_code(const cJSON *deployment, bool returns)
 
 int rollout_worse(int first, int second)
 {
-    if (second == EXIT_DONE) return first;
-    bool yields = first == EXIT_DONE || first == EXIT_ROLLED_BACK || second == EXIT_ROLLOUT_FAILED;
+    if (second == EXIT_DONE || (second == EXIT_AWAITS_PROMOTION && first != EXIT_DONE))
+        return first;
+    bool yields = first == EXIT_DONE || first == EXIT_AWAITS_PROMOTION ||
+                  first == EXIT_ROLLED_BACK || second == EXIT_ROLLOUT_FAILED;
     return yields ? second : first;
 }
 
@@ -51,7 +65,26 @@ const char *rollout_state(const cJSON *deployment)
     if (json_is(deployment, "state", "rolled_back")) return "rolled back";
     if (json_is(deployment, "state", "running") && json_true(deployment, "rolling_back"))
         return "rolling back";
+    if (awaits_promotion(deployment)) return "awaits promotion";
     return json_string_or_empty(deployment, "state");
+}
+
+char *rollout_progress(const cJSON *deployment)
+{
+    double done = json_number(deployment, "done");
+    /* Once it has ended, `total` also counts the steps that never began. */
+    double total =
+        json_is(deployment, "state", "rolled_back") ? done : json_number(deployment, "total");
+    return g_strdup_printf("%s%.0f/%.0f", rolls_itself_back(deployment) ? "undo " : "", done,
+                           total);
+}
+
+char *rollout_next_commands(const cJSON *deployment)
+{
+    const char *id = json_string_or_empty(deployment, "id");
+    return g_strdup_printf(
+        "brood %s %s, or brood rollback %s",
+        json_true(deployment, "awaits_promotion") ? "promote" : "deployments resume", id, id);
 }
 
 /* "NAME: STATE: REASON", without a part that is empty. */
@@ -103,7 +136,7 @@ void rollout_catch_interrupts(const char *ids)
 {
     static const int signals[] = {SIGINT, SIGTERM};
     struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, before;
-    g_assert(interrupt_message == NULL);
+    g_autofree char *previous = interrupt_message; /* freed once the handler cannot see it */
     interrupt_message = g_strdup_printf(
         "\nbrood: the rollout goes on; to keep watching: brood deployments watch %s\n", ids);
     for (size_t i = 0; i < G_N_ELEMENTS(signals); i++) {
@@ -115,6 +148,12 @@ void rollout_catch_interrupts(const char *ids)
 static bool is_under_way(const cJSON *child)
 {
     return json_is(child, "state", "starting") || json_is(child, "state", "watching");
+}
+
+/* The child that a step's state and reason describe. */
+static const char *step_subject(const cJSON *step)
+{
+    return json_string_or(step, "surge", json_string_or_empty(step, "name"));
 }
 
 static bool has_bar(void)
@@ -155,19 +194,18 @@ static bool store_if_changed(GHashTable *texts, const char *name, const char *te
 
 static void print_line(const cJSON *deployment, const char *line)
 {
-    printf("[%.0f/%.0f] %s\n", json_number(deployment, "done"), json_number(deployment, "total"),
-           line);
+    g_autofree char *progress = rollout_progress(deployment);
+    printf("[%s] %s\n", progress, line);
 }
 
 static const char *step_word(const cJSON *deployment, const cJSON *child)
 {
-    bool returns =
-        json_true(deployment, "rolling_back") || json_is(deployment, "state", "rolled_back");
-    bool goes = json_is(child, "action", "delete");
+    bool returns = rolls_itself_back(deployment);
+    bool goes = json_is(child, "action", "delete"), restarts = json_is(child, "action", "restart");
     if (json_is(child, "state", "watching")) return "ready";
     if (json_is(child, "state", "done")) return goes ? "removed" : returns ? "restored" : "done";
     if (json_is(child, "state", "starting"))
-        return goes ? "removing" : returns ? "restoring" : "starting";
+        return goes ? "removing" : returns ? "restoring" : restarts ? "restarting" : "starting";
     return json_string_or_empty(child, "state");
 }
 
@@ -186,7 +224,7 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
     const cJSON *child = NULL;
     cJSON_ArrayForEach(child, json_member(deployment, "children"))
     {
-        const char *name = json_string_or_empty(child, "name");
+        const char *name = step_subject(child);
         if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
         bool has_reason = is_under_way(child) && *json_string_or_empty(child, "reason") != '\0';
         g_autofree char *state = describe(name, step_word(deployment, child), NULL);
@@ -229,7 +267,7 @@ static int time_out(struct api *api, const char *id, const cJSON *deployment)
         if (!is_under_way(child)) continue;
         unplaced += json_true(child, "unplaced");
         if (under_way++ >= NAMED_MAX) continue;
-        const char *name = json_string_or_empty(child, "name");
+        const char *name = step_subject(child);
         g_autofree char *line = describe(name, "", child);
         fprintf(stderr, "%s\n", line);
         g_free(rollout_show_output(api, name));
@@ -253,9 +291,8 @@ static int conclude(struct api *api, const char *id, const cJSON *deployment, in
     if (exit_code == ROLLOUT_GOES_ON) return time_out(api, id, deployment);
     if (!json_is(deployment, "state", "paused"))
         return command_fail((enum exit_code)exit_code, "%s", head);
-    return command_fail((enum exit_code)exit_code,
-                        "%s\nNext: brood deployments resume %s, or brood rollback %s", head, id,
-                        id);
+    g_autofree char *next = rollout_next_commands(deployment);
+    return command_fail((enum exit_code)exit_code, "%s\nNext: %s", head, next);
 }
 
 int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,

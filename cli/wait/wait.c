@@ -8,6 +8,8 @@
 #define QUERY_MS 10000
 #define TIMEOUT_DEFAULT_MS 30000
 
+struct wait_options wait_options = {.timeout_ms = -1};
+
 static bool is_to_run(enum wait_goal goal)
 {
     return goal == WAIT_RUNNING || goal == WAIT_MOVED;

@@ -6,6 +6,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* What --wait, --no-wait and --timeout say, for the commands whose default is to wait. */
+struct wait_options {
+    bool wait, no_wait;
+    int64_t timeout_ms; /* -1: not given */
+};
+extern struct wait_options wait_options;
+
 enum wait_goal {
     WAIT_RUNNING, /* or completed, which a child reaches that has done its work */
     WAIT_MOVED,   /* the same after a move, which may wait out a back-off */

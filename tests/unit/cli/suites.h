@@ -14,6 +14,7 @@ Suite *exit_code_suite(void);
 Suite *wait_suite(void);
 Suite *job_suite(void);
 Suite *release_suite(void);
+Suite *services_suite(void);
 Suite *dev_suite(void);
 Suite *config_file_suite(void);
 

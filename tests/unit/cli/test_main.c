@@ -14,6 +14,7 @@ int main(void)
     srunner_add_suite(runner, wait_suite());
     srunner_add_suite(runner, job_suite());
     srunner_add_suite(runner, release_suite());
+    srunner_add_suite(runner, services_suite());
     srunner_add_suite(runner, dev_suite());
     srunner_add_suite(runner, config_file_suite());
     srunner_run_all(runner, CK_ENV);

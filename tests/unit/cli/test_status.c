@@ -171,6 +171,21 @@ START_TEST(the_leader_s_alarms_are_not_repeated_as_its_own)
 }
 END_TEST
 
+START_TEST(a_service_on_mixed_revisions_is_a_problem_with_a_remedy)
+{
+    message_autofree Brood__Cluster *cluster = parse_cluster("{}");
+    g_autoptr(cJSON) services = parse(
+        "[{'name':'a','outdated':1,'deployment':'d-4'},{'name':'b','mixed':true,'outdated':2},"
+        "{'name':'c','mixed':true,'surplus':1,'count':2}]");
+    g_autoptr(cJSON) status =
+        status_judge(&(struct status_known){.cluster = cluster, .services = services});
+    const cJSON *problems = json_member(status, "problems");
+    ck_assert_int_eq(cJSON_GetArraySize(problems), 2);
+    ck_assert_ptr_nonnull(strstr(json_string(problems->child, "advice"), "brood rollback b"));
+    ck_assert_str_eq(json_string(problems->child->next, "advice"), "brood scale c 2");
+}
+END_TEST
+
 /* What is advised for an alarm; NULL: another line reports it. */
 static char *advice_for(const char *code)
 {
@@ -210,6 +225,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
     tcase_add_test(tests, warnings_are_not_problems_and_are_reported_once);
     tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);
+    tcase_add_test(tests, a_service_on_mixed_revisions_is_a_problem_with_a_remedy);
     tcase_add_test(tests, each_alarm_of_a_server_has_its_own_advice);
     suite_add_tcase(suite, tests);
     return suite;

@@ -343,25 +343,23 @@ def run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
 
 
 @scenario(servers=1, agents=1)
-def a_lower_count_names_the_children_that_it_leaves_running(cluster):
-    for name, fields in (("alone", {}), ("owned", {"supervisor": "owner"})):
+def a_lower_count_removes_replicas_and_an_omitted_service_is_named(cluster):
+    def apply(*entries):
+        children = [
+            {"name": name, "command": ["/bin/sleep", "100000"], "count": count}
+            for name, count in entries
+        ]
+        path = write_json(cluster, "counted.json", {"supervisor": "shop", "children": children})
+        return check(cluster, DONE, "apply", "-f", path, "--wait", "--stable", "0")
 
-        def apply(count):
-            manifest = dict(
-                fields,
-                children=[{"name": name, "command": ["/bin/sleep", "100000"], "count": count}],
-            )
-            return cluster.run("apply", "-f", write_json(cluster, "counted.json", manifest)).stdout
-
-        expect("--prune" not in apply(4), "a first manifest is said to leave something out")
-        said = apply(2)
-        hint = "".join(line for line in said.splitlines() if "--prune" in line)
-        expect_equal(
-            [number for number in range(4) if f"{name}-{number}" in hint],
-            [2, 3],
-            f"those named in {said!r}",
-        )
-        cluster.wait_all_running(4, query=f"prefix={name}")
+    expect("--prune" not in apply(("web", 4), ("mail", 2)), "a first manifest omits something")
+    said = apply(("web", 2))
+    expect("4 -> 2" in said and "goes on: mail (" in said, f"the plan: {said}")
+    expect_equal(
+        [child["name"] for child in cluster.children()],
+        ["mail-0", "mail-1", "web-0", "web-1"],
+        "what is left",
+    )
 
 
 @scenario(servers=1, agents=1)
@@ -433,7 +431,7 @@ def apply_says_what_its_wait_has_not_shown(cluster):
         write_json(cluster, "both.json", {"children": children}),
     )
     results = {
-        step["name"]: [step["result"][field] for field in ("state", "has_readiness", "goes_on")]
+        step["name"]: [step["results"][0][field] for field in ("state", "has_readiness", "goes_on")]
         for step in json.loads(said)["plan"]
     }
     expect_equal(

@@ -129,9 +129,9 @@ def who_uses_another_word_is_told_the_right_one(cluster):
         stdin="name: front\ncommand: [sleep, '1000']\ncount: 2",
     )
     for command in ("show", "logs", "stop", "rm"):
-        says(NOT_FOUND, "but there is front-0, front-1", command, "front")
         says(NOT_FOUND, "it is the name of a node", command, "n1")
-    cluster.run("drain", "n1", "--no-wait")
+    says(NOT_FOUND, "service", "api", "GET", "/v1/children/front")
+    cluster.run("drain", "n1", "--no-wait", "--force")
     cluster.wait_state("front-0", "pending")
     cluster.wait_state("front-1", "pending")
     says(DONE, "brood rebalance", "undrain", "n1")
@@ -167,11 +167,12 @@ def what_was_printed_can_be_applied_again(cluster):
     cluster.wait_all_running(3)
     pids = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
     for printed, suffix in (
-        (cluster.run("-o", "json", "show", "web-0"), ".json"),
-        (cluster.run("-o", "json", "ps"), ".json"),
+        (cluster.run("-o", "json", "show", "web"), ".json"),
+        (cluster.run("-o", "json", "show", "alone"), ".json"),
+        (cluster.run("-o", "json", "ps", "--supervisor", "default"), ".json"),
         (cluster.run("-o", "json", "export"), ".json"),
         (cluster.run("export"), ".yaml"),
-        (cluster.run("export", "web-1"), ".yaml"),
+        (cluster.run("export", "web"), ".yaml"),
     ):
         expect_equal(printed.returncode, DONE, f"exit code: {printed.stderr}")
         expect_equal(

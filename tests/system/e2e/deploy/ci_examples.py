@@ -108,7 +108,7 @@ def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
             f"migrated to {commit}" in cluster.run("logs", "migrate").stdout,
             "the migration has not run",
         )
-    expect("**4 to create" in (folder / "summary.md").read_text(), "the pull request has no plan")
+    expect("**2 to create" in (folder / "summary.md").read_text(), "the pull request has no plan")
     (folder / "shop.py").write_text(
         (folder / "shop.py").read_text().replace("ThreadingHTTPServer", "Misspelt")
     )

@@ -607,7 +607,7 @@ def a_pipeline_checks_compares_runs_jobs_prunes_and_goes_back(cluster):
     said = says(
         cluster,
         FAILED,
-        "+     max_children: 9\n+ new-0, new-1: create\n",
+        "+     max_children: 9\n+ new: create (replicas: 2)\n",
         "diff",
         "-f",
         "-",

@@ -135,16 +135,16 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
         (2, 2),
         "starts of web-2, and fewest ready",
     )
-    kept = cluster.api("GET", "/v1/children/web-0/generations")["items"]
+    kept = cluster.api("GET", "/v1/services/web/revisions")["items"]
     expect_equal(
         [item["spec"]["env"]["RELEASE"] for item in kept], ["2", "3", "2", "1"], "generations"
     )
     expect_equal(
-        cluster.api("GET", "/v1/children/web-0/generations?generation=2")["deployment"],
+        cluster.api("GET", "/v1/services/web/revisions?generation=2")["deployment"],
         good["id"],
         "who made the second",
     )
-    cluster.api("GET", "/v1/children/web-0/generations?generation=5", status=404)
+    cluster.api("GET", "/v1/services/web/revisions?generation=5", status=404)
 
     paused = begin(
         cluster,

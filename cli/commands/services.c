@@ -1,0 +1,94 @@
+/* services: list them; scale: change the number of replicas. */
+#include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/rollout_request.h"
+
+static struct {
+    char *owner, *supervisor;
+} options;
+
+static const struct cli_option services_options[] = {
+    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
+    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
+    {0},
+};
+
+static void cell_ready(struct table *table, const cJSON *service)
+{
+    table_add_format(table, "%.0f/%.0f%s", json_number(service, "ready"),
+                     json_number(service, "count"),
+                     json_true(service, "per_node") ? " (per node)" : "");
+}
+
+static void cell_service_state(struct table *table, const cJSON *service)
+{
+    const char *state = service_state(service);
+    table_add_coloured(table, state, state_colour(state));
+}
+
+static const struct column service_columns[] = {
+    {"NAME", "name", cell_text},
+    {"STATE", NULL, cell_service_state},
+    {"READY", NULL, cell_ready},
+    {"REVISION", "revision", cell_number},
+    {"OUTDATED", "outdated", cell_positive},
+    {"DEPLOYMENT", "deployment", cell_text},
+    {"SUPERVISOR", "spec.supervisor", cell_text},
+    {"OWNER", "spec.owner", cell_text},
+    {0},
+};
+
+static int run_services(const struct invocation *call)
+{
+    const struct api_filter filters[] = {
+        {"owner", options.owner}, {"supervisor", options.supervisor}, {0}};
+    g_autofree char *path = api_list_path("/v1/services", filters);
+    return show_list(call->api, &(struct listing){.path = path, .columns = service_columns});
+}
+
+const struct command services_command = {
+    .name = "services",
+    .summary = "List the services",
+    .usage = "[OPTION...]",
+    .description = "Lists the services, that is, the manifest entries with a 'count'. To list the\n"
+                   "replicas of one: brood ps --service NAME",
+    .options = {services_options},
+    .run = run_services,
+};
+
+static int run_scale(const struct invocation *call)
+{
+    guint64 count = 0;
+    if (!g_ascii_string_to_unsigned(call->arguments[1], 10, 0, G_MAXUINT32, &count, NULL))
+        return command_fail(EXIT_USAGE, "'%s' is not a number of replicas", call->arguments[1]);
+    resource_autoclear struct resource resource = {.name = call->arguments[0]};
+    g_autoptr(cJSON) body = NULL;
+    g_auto(api_response) response = {0};
+    int exit_code = rollout_body_new(&body);
+    if (exit_code == EXIT_DONE) exit_code = resource_get(call->api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (resource.service == NULL) {
+        const char *service = replica_service(response.json);
+        if (service != NULL)
+            return command_fail(EXIT_CONFLICT, "'%s' is a replica; scale its service '%s'",
+                                resource.name, service);
+        return command_fail(EXIT_CONFLICT,
+                            "'%s' is a child, not a service; give it a 'count' in its manifest",
+                            resource.name);
+    }
+    cJSON_AddNumberToObject(body, "count", (double)count);
+    return rollout_change(call->api, &resource, "POST", "/scale", body);
+}
+
+const struct command scale_command = {
+    .name = "scale",
+    .summary = "Change the number of a service's replicas",
+    .usage = "SERVICE COUNT [OPTION...]",
+    .description =
+        "Adds or removes replicas: brood scale web 5\n\n"
+        "Those with the highest numbers are removed, as the availability budget allows.\n"
+        "The next 'brood apply' sets the count that its manifest has.",
+    .arguments = {2, 2},
+    .options = {pace_options, rollout_wait_options},
+    .run = run_scale,
+};

@@ -1,0 +1,180 @@
+/* Services on the command line: which deployments a rollback means, export, plans and progress. */
+#include "cli/manifest/manifest_export.h"
+#include "cli/manifest/manifest_file.h"
+#include "cli/manifest/plan_text.h"
+#include "cli/releases.h"
+#include "cli/rollout_request.h"
+#include "cli/wait/rollout_wait.h"
+#include "tests/unit/cli/suites.h"
+#include <string.h>
+
+/* JSON with ' for ". */
+static cJSON *parse(const char *text)
+{
+    g_autofree char *quoted = g_strdelimit(g_strdup(text), "'", '"');
+    cJSON *json = cJSON_Parse(quoted);
+    ck_assert_msg(json != NULL, "no JSON: %s", text);
+    return json;
+}
+
+static void expect_json(const cJSON *json, const char *wanted)
+{
+    g_autofree char *text = g_strdelimit(cJSON_PrintUnformatted(json), "\"", '\'');
+    ck_assert_str_eq(text, wanted);
+}
+
+#define RELEASE(id, supervisor, more)                                                              \
+    "{'id':'" id "','supervisor':'" supervisor "','release':true" more "}"
+#define COMMIT(sha) ",'git_sha':'" sha "'"
+
+static const struct {
+    const char *deployments, *to;
+    const char *outcome; /* the ids, or a part of the error */
+} choices[] = {
+    {"{'id':'d-9','supervisor':'a','kind':'scale'},{'id':'d-8','supervisor':'a','kind':'apply'}"
+     "," RELEASE("d-7", "a", "") "," RELEASE("d-6", "a", ""),
+     NULL, "d-7"},
+    {RELEASE("d-9", "a", COMMIT("2")) "," RELEASE("d-8", "b", COMMIT("2")) "," RELEASE("d-7", "c",
+                                                                                       COMMIT("1")),
+     NULL, "d-9 d-8"},
+    {RELEASE("d-9", "a", "") "," RELEASE("d-8", "b", ""), NULL, "no --git-sha"},
+    {RELEASE("d-9", "a", ",'kind':'rollback'") "," RELEASE("d-8", "a", ""), NULL, "is a rollback"},
+    {RELEASE("d-9", "a", ",'state':'rolled_back'") "," RELEASE("d-8", "a", ""), NULL,
+     "rolled back already"},
+    {"{'id':'d-9','supervisor':'a'}", NULL, "no such release"},
+    {RELEASE("d-9", "a", "") "," RELEASE("d-8", "a", "") "," RELEASE("d-7", "a", ""), "d-7", "d-7"},
+    {RELEASE("d-9", "b", COMMIT("2")) "," RELEASE("d-8", "a", COMMIT("2")) "," RELEASE(
+         "d-7", "b", COMMIT("1")) "," RELEASE("d-6", "a", COMMIT("1")),
+     "d-6", "d-7 d-6"},
+    {RELEASE("d-8", "a", COMMIT("2")) "," RELEASE("d-7", "b", COMMIT("1")) "," RELEASE("d-6", "a",
+                                                                                       COMMIT("1")),
+     "d-6", "d-6"},
+    {RELEASE("d-9", "b", "") "," RELEASE("d-8", "a", ""), "d-8", "one supervisor at a time"},
+    {RELEASE("d-9", "a", ""), "d-9", "no release after d-9"},
+    {RELEASE("d-9", "a", ""), "d-1", "no deployment d-1"},
+};
+
+START_TEST(a_rollback_chooses_releases_and_guesses_nothing)
+{
+    g_autofree char *text = g_strconcat("[", choices[_i].deployments, "]", NULL);
+    g_autoptr(cJSON) deployments = parse(text);
+    struct fault fault;
+    g_auto(GStrv) ids = choices[_i].to != NULL
+                            ? releases_to_restore(deployments, choices[_i].to, &fault)
+                            : releases_to_undo(deployments, &fault);
+    if (ids == NULL) {
+        ck_assert_msg(!g_str_has_prefix(choices[_i].outcome, "d-") &&
+                          strstr(fault.detail, choices[_i].outcome) != NULL,
+                      "%s", fault.detail);
+        return;
+    }
+    g_autofree char *found = g_strjoinv(" ", ids);
+    ck_assert_str_eq(found, choices[_i].outcome);
+}
+END_TEST
+
+START_TEST(only_d_and_a_number_is_a_deployment)
+{
+    ck_assert(is_deployment_id("d-17"));
+    ck_assert(!is_deployment_id("d-") && !is_deployment_id("d-1x") && !is_deployment_id("db-1"));
+}
+END_TEST
+
+#define SPEC(name, more) "'name':'" name "','spec':{'name':'" name "','supervisor':'s'" more "}"
+#define TEMPLATE(name) SPEC(name, ",'service':'" name "'")
+
+START_TEST(an_export_keeps_counts_and_policies_even_when_it_is_read_again)
+{
+    g_autoptr(cJSON) supervisor = parse("{'name':'s'}"), manifests = cJSON_CreateArray();
+    g_autoptr(cJSON) services = parse("[{" TEMPLATE(
+        "b") ",'count':2,'update':{'start_first':true}},"
+             "{" TEMPLATE(
+                 "c") ",'count':7,'per_node':true,'update':null},"
+                      "{" TEMPLATE(
+                          "d") ",'count':0,'start_first':true,'update':{'start_first':true}}]");
+    g_autoptr(cJSON) children = parse("[{" SPEC("a", "") "},{" SPEC("b-0", ",'service':'b'") "}]");
+    manifest_export_supervisor(manifests, supervisor, services, children);
+    g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    ck_assert(manifests_join(manifests, files, NULL));
+    expect_json(manifests,
+                "[{'supervisor':'s','update':null,'children':[{'name':'a','supervisor':'s'},"
+                "{'name':'c','supervisor':'s','count':'per_node'}]},"
+                "{'supervisor':'s','update':{'start_first':true},'children':["
+                "{'name':'b','supervisor':'s','count':2,'start_first':false},"
+                "{'name':'d','supervisor':'s','count':0}]}]");
+}
+END_TEST
+
+START_TEST(an_export_keeps_the_order_of_siblings)
+{
+    g_autoptr(cJSON) supervisor = parse("{'name':'s','order':['z','m-0','a']}");
+    g_autoptr(cJSON) services = parse("[{" TEMPLATE("m") ",'count':1}]");
+    g_autoptr(cJSON) children =
+        parse("[{" SPEC("a", "") "},{" SPEC("m-0", ",'service':'m'") "},{" SPEC("z", "") "}]");
+    g_autoptr(cJSON) manifests = cJSON_CreateArray();
+    manifest_export_supervisor(manifests, supervisor, services, children);
+    expect_json(manifests, "[{'supervisor':'s','children':[{'name':'z','supervisor':'s'},"
+                           "{'name':'m','supervisor':'s','count':1},"
+                           "{'name':'a','supervisor':'s'}]}]");
+}
+END_TEST
+
+START_TEST(a_service_as_the_api_shows_it_is_read_as_a_service)
+{
+    g_autoptr(cJSON) manifests = cJSON_CreateArray();
+    ck_assert(manifests_add(
+        manifests, parse("{" TEMPLATE("b") ",'count':2,'replicas':1,'update':{'canary':1}}"),
+        NULL));
+    expect_json(manifests,
+                "[{'update':{'canary':1},'children':[{'name':'b','supervisor':'s','count':2}]}]");
+}
+END_TEST
+
+START_TEST(a_plan_shows_what_changes_besides_the_template)
+{
+    g_autoptr(cJSON) report =
+        parse("{'plan':[{'name':'a','action':'update','service':true,'count':5,'previous_count':3,"
+              "'changes':['count','update']},"
+              "{'name':'b','action':'create','service':true,'count':2,'previous_count':0}]}");
+    g_autofree char *text = plan_text(report, PLAN_PLAIN);
+    ck_assert_str_eq(text, "! a: update (replicas: 3 -> 5)\n!     the update policy changes\n"
+                           "+ b: create (replicas: 2)\n");
+}
+END_TEST
+
+START_TEST(canaries_that_await_promotion_are_neither_success_nor_failure)
+{
+    g_autoptr(cJSON) paused = parse("{'id':'d-4','state':'paused','awaits_promotion':true}");
+    g_autofree char *next = rollout_next_commands(paused);
+    ck_assert_int_eq(rollout_exit_code(paused, false), EXIT_AWAITS_PROMOTION);
+    ck_assert_str_eq(next, "brood promote d-4, or brood rollback d-4");
+    ck_assert_int_eq(rollout_worse(EXIT_DONE, EXIT_AWAITS_PROMOTION), EXIT_AWAITS_PROMOTION);
+    ck_assert_int_eq(rollout_worse(EXIT_AWAITS_PROMOTION, EXIT_ROLLED_BACK), EXIT_ROLLED_BACK);
+    ck_assert_int_eq(rollout_worse(EXIT_ROLLED_BACK, EXIT_AWAITS_PROMOTION), EXIT_ROLLED_BACK);
+}
+END_TEST
+
+START_TEST(a_finished_rollback_does_not_look_unfinished)
+{
+    g_autoptr(cJSON) ended = parse("{'state':'rolled_back','done':1,'total':3}");
+    g_autofree char *text = rollout_progress(ended);
+    ck_assert_str_eq(text, "undo 1/1");
+}
+END_TEST
+
+Suite *services_suite(void)
+{
+    Suite *suite = suite_create("services");
+    TCase *all = tcase_create("all");
+    tcase_add_loop_test(all, a_rollback_chooses_releases_and_guesses_nothing, 0,
+                        G_N_ELEMENTS(choices));
+    tcase_add_test(all, only_d_and_a_number_is_a_deployment);
+    tcase_add_test(all, an_export_keeps_counts_and_policies_even_when_it_is_read_again);
+    tcase_add_test(all, an_export_keeps_the_order_of_siblings);
+    tcase_add_test(all, a_service_as_the_api_shows_it_is_read_as_a_service);
+    tcase_add_test(all, a_plan_shows_what_changes_besides_the_template);
+    tcase_add_test(all, canaries_that_await_promotion_are_neither_success_nor_failure);
+    tcase_add_test(all, a_finished_rollback_does_not_look_unfinished);
+    suite_add_tcase(suite, all);
+    return suite;
+}
