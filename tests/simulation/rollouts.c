@@ -112,7 +112,7 @@ static void check_stop(const struct state *state, const struct child_record *chi
         const struct child_record *peer = state_child(state, names[i]);
         const struct step *step = state_step(state, names[i]);
         missing += peer != NULL && !peer->removing && !runs(peer) &&
-                   (step == NULL || step->target != NULL);
+                   (step == NULL || step_target(step) != NULL);
     }
     if (missing > allowed) {
         world_fail("fewer are ready than promised: %s stops %s, and %u are missing instead of %u",
@@ -139,7 +139,7 @@ static void check_step(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
     bool passes = step->state == STEP(DONE) && step->since_index == state_revision(state);
-    if (passes && step->target != NULL &&
+    if (passes && step_target(step) != NULL &&
         (!runs(child) || ready_for(child) < STABLE_MS * MILLISECOND * 95 / 100))
         world_fail("%s has passed before it was ready for stable_ms", step->name);
 }
@@ -195,8 +195,8 @@ char *rollouts_unsettled(const struct state *state)
 {
     for (size_t i = 0; i < REPLICAS; i++) {
         const struct step *step = state_step(state, names[i]);
-        if (step != NULL && step->deployment->head->state == DEPLOYMENT(RUNNING))
-            return g_strdup_printf("%s is still running", step->deployment->head->id);
+        if (step != NULL && step->change->deployment->head->state == DEPLOYMENT(RUNNING))
+            return g_strdup_printf("%s is still running", step->change->deployment->head->id);
         if (step == NULL && surge_replica_of(state, names[i]) != NULL)
             return g_strdup_printf("the surge replica of %s is left", names[i]);
     }
