@@ -103,7 +103,7 @@ END_TEST
 
 START_TEST(requests_reach_all_replicas_or_name_their_deployment)
 {
-    apply("{\"name\":\"web\",\"count\":1," COMMAND "}");
+    apply("{\"name\":\"web\",\"count\":0," COMMAND "}");
     struct response *response = expect(200, "POST", WEB "/scale?dry_run", "{\"count\":3}");
     ck_assert_str_eq(text_of(response->json, "action"), "update");
     ck_assert_ptr_null(text_of(response->json, "deployment"));
@@ -112,7 +112,7 @@ START_TEST(requests_reach_all_replicas_or_name_their_deployment)
                    "{\"count\":3,\"pace\":{\"stable_ms\":-1}}");
     response = send_request("POST", WEB "/scale", "If-Match: \"1\"\r\n", "{\"count\":3}");
     ck_assert_uint_eq(response->status, 412);
-    ck_assert_double_eq(number_of(response->json, "service/count"), 1);
+    ck_assert_double_eq(number_of(response->json, "service/count"), 0);
     response = expect(200, "POST", WEB "/scale", "{\"count\":3}");
     ck_assert(g_str_has_prefix(text_of(response->json, "deployment"), "d-"));
     ck_assert_double_eq(number_of(expect(200, "GET", WEB, NULL)->json, "count"), 3);

@@ -181,7 +181,8 @@ def reads(api):
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
     api("getSnapshot", 504, min_index=99999, wait_ms=1)
-    api("listChildren", 404, supervisor="nobody")
+    for name in ("listChildren", "listServices"):
+        api(name, 404, supervisor="nobody")
     api("lookUpName", 504, **TOO_SOON)
     for name in ("getLogs", "streamEvents"):
         api(name, 200, headers={"Accept": "text/event-stream"})
