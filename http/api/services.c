@@ -229,35 +229,45 @@ void services_patch(struct request *request)
     submit(request, SERVICE_REQUEST(SECRETS, .spec = spec, .by = body->by), deployment_made);
 }
 
-/* The command takes the name of a service or of a child, but each path is for one of them. */
-static void roll_back(struct request *request, bool of_service)
+static void roll_back(struct request *request)
 {
-    const char *name = request->arguments[0];
     message_autofree Brood__RollbackRequest *body =
         request_decode(request, &brood__rollback_request__descriptor);
     if (body == NULL) return;
-    bool is_service = state_service(request_read_lock(request), name) != NULL;
-    request_read_unlock(request);
     if (body->has_revision && body->revision == 0) {
         response_problem(request, FAULT_INVALID, "/revision", "'revision' must be at least 1");
-    } else if (of_service && !is_service) {
-        services_respond_not_found(request, name);
-    } else if (!of_service && is_service) {
-        children_respond_not_found(request, name);
-    } else {
-        submit(request,
-               SERVICE_REQUEST(ROLLBACK, .has_revision = body->has_revision,
-                               .revision = body->revision, .pace = body->pace, .by = body->by),
-               deployment_made);
+        return;
     }
+    submit(request,
+           SERVICE_REQUEST(ROLLBACK, .has_revision = body->has_revision, .revision = body->revision,
+                           .pace = body->pace, .by = body->by),
+           deployment_made);
 }
 
+/* The command takes the name of a service or of a child, but each path is for one of them. */
 void services_rollback(struct request *request)
 {
-    roll_back(request, true);
+    bool exists = state_service(request_read_lock(request), request->arguments[0]) != NULL;
+    request_read_unlock(request);
+    if (exists) roll_back(request);
+    else services_respond_not_found(request, request->arguments[0]);
 }
 
 void children_rollback(struct request *request)
 {
-    roll_back(request, false);
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    const struct child_record *child = state_child(state, name);
+    struct fault fault = {.code = FAULT_NONE};
+    if (child == NULL) {
+        state_no_child(state, name, "", &fault);
+    } else if (child->spec->service != NULL) {
+        fault_set(
+            &fault, FAULT_CONFLICT, "",
+            "'%s' is a replica, and cannot be rolled back on its own: roll back the service '%s'",
+            name, child->spec->service);
+    }
+    request_read_unlock(request);
+    if (fault.code == FAULT_NONE) roll_back(request);
+    else response_fault(request, &fault);
 }

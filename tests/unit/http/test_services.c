@@ -97,6 +97,7 @@ START_TEST(a_service_is_shown_apart_from_children_of_similar_names)
     expect_problem("not_found", NULL, "POST", "/v1/services/web-x/rollback", NULL);
     expect_problem("not_found", NULL, "POST", "/v1/children/web/rollback", NULL);
     expect_problem("conflict", NULL, "PUT", "/v1/children/web-0", SPEC);
+    expect_problem("conflict", NULL, "POST", "/v1/children/web-0/rollback", NULL);
     expect_problem("conflict", NULL, "DELETE", "/v1/children/web-0", NULL);
 }
 END_TEST

@@ -259,18 +259,17 @@ def follow(api, response, state="succeeded"):
 
 def releases(api):
     api("rollbackService", 409)
-    first = api("listRevisions", 200).json["items"][0]["deployment"]
     second = follow(api, api("applyManifest", 200, service_manifest("2", canary=1)), "paused")
     api("restartService", 409)
-    api("resumeDeployment", 409, id=second)
+    for name in ("resumeDeployment", "restoreDeployment"):
+        api(name, 409, id=second)
     follow(api, exercise(api, "promoteDeployment", 200, id=second))
-    api("promoteDeployment", 409, id=second)
     follow(api, exercise(api, "rollbackDeployment", 200, id=second))
     follow(api, exercise(api, "restoreDeployment", 200, id=second))
     follow(api, exercise(api, "rollbackService", 200))
-    api("restoreDeployment", 409, id=first)
     mixed = follow(api, api("applyManifest", 200, service_manifest("3", canary=1)), "paused")
     api("abortDeployment", 200, id=mixed)
+    api("promoteDeployment", 409, id=mixed)
     api("updateService", 409)
     api("applyManifest", 200, service_manifest("3"), **RUNNING)
     api("rollbackChild", 409, name="api-0")

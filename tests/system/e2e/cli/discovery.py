@@ -108,7 +108,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     cluster.apply(
         [
             replicas("web", 2, groups=["web"]),
-            replicas("many", MANY),
+            replicas("many", MANY, groups=["crowd"]),
             replicas("slow", 1, groups=["web"], ready={"type": "notify", "timeout_ms": 600000}),
         ]
     )
@@ -133,6 +133,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
 
     for question, wanted in (
         ("web.brood", ["127.0.0.1"]),
+        ("crowd.brood", ["127.0.0.1"]),
         ("web-0.name.brood +tcp", ["127.0.0.1"]),
         ("a.b.brood", ["192.0.2.1"]),
         ("six.brood AAAA", ["2001:db8::1"]),
@@ -151,7 +152,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
         ("_tcp.web.brood", empty),
         ("group.brood", empty),
         ("_no._tcp.web.brood SRV", empty),
-        ("web-0.group.brood", "NXDOMAIN.*SOA"),
+        ("crowd.name.brood", "NXDOMAIN.*SOA"),
         ("example.com", "REFUSED"),
         ("web.brood +edns=1 +noednsneg", "BADVERS"),
         ("web.brood +opcode=update", "NOTIMP"),
@@ -203,7 +204,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
 
 @scenario(seconds=90, closed=True, servers=1, agents=1, lease_ms=30000)
 def dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
-    cluster.apply([replicas("web", 1)])
+    cluster.apply([replicas("front", 1, groups=["web"])])
     cluster.wait_all_running(1)
     flooded = Resolver(cluster, cluster.port + 53)
     strict = Resolver(cluster, cluster.port + 54, options=("--max-stale", "1ms"))
