@@ -218,14 +218,22 @@ static void create_subject(struct state *state, const struct step *step, const c
     child_create(state, name, spec_ref(change->target), &origin);
 }
 
+/* A child that a failed release has left without a node does not count: the next release may have
+ * the same mistake. */
+static bool is_stranded_already(const struct step *step, const struct child_record *child)
+{
+    const struct change *change = step->change;
+    return child->no_node_fits &&
+           (child->has_run || deployment_is_rollback(change->deployment) ||
+            (change->before != NULL && spec_equal(child->spec, change->before)));
+}
+
 static void step_begin(struct state *state, struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
     struct spec *target = step_target(step);
     step->failures = 0;
-    if (child != NULL && child->no_node_fits)
-        step->was_stranded = child->has_run || child_ran_well(state, child) ||
-                             deployment_is_rollback(step->change->deployment);
+    step->was_stranded = child != NULL && is_stranded_already(step, child);
     step_enter(state, step, STEP(STARTING));
     if (target == NULL) {
         if (child != NULL) child_remove(state, child);

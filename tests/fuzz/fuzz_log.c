@@ -74,10 +74,15 @@ void fuzz_seed(GPtrArray *corpus)
     add(corpus, by_token("t-2", create_token("{'name':'n1','kind':'node'}")));
     add(corpus, by_token("t-1", revoke_token("t-1")));
     add(corpus, revoke_token("node-n1"));
-    uint64_t deployment = state_step(state, "web")->deployment->head->create_index;
+    uint64_t deployment = state_step(state, "web")->change->deployment->head->create_index;
     add(corpus, fuzz_release("2"));
     add(corpus, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
     add(corpus, deployment_timeout(deployment, deployment, deployment));
+    add(corpus, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE));
+    add(corpus,
+        apply_manifest("{'update':{'canary':1},'children':[{'name':'web','count':2,"
+                       "'command':['a']},{'name':'all','count':'per_node','command':['a']}]}"));
+    add(corpus, service_request("{'name':'web','kind':'rollback','revision':1}"));
     add(corpus, put_supervisor("shop", 1));
     add(corpus, delete_supervisor("shop"));
     add(corpus, register_node("n1", "another", "boot"));

@@ -47,6 +47,7 @@ static void random_value(GRand *random, const ProtobufCFieldDescriptor *field, v
 {
     const uint64_t time_max = UINT64_C(253402300799999), whole_max = UINT64_C(9007199254740992);
     switch (field->type) {
+    case PROTOBUF_C_TYPE_SINT32:
     case PROTOBUF_C_TYPE_INT32: *(int32_t *)member = (int32_t)g_rand_int(random); return;
     case PROTOBUF_C_TYPE_UINT32:
         *(uint32_t *)member = (uint32_t)random_number(random, UINT32_MAX);

@@ -18,7 +18,7 @@ START_TEST(unset_fields_show_their_default_or_null)
     Brood__Name name = BROOD__NAME__INIT;
     expect_text(&name.base, "{'name':null,'node':null,'address':null,'ports':{},'epoch':null,"
                             "'fence':null,'pid':null,'state':null,'ready':null,'meta':{},'ttl_ms':"
-                            "null,'external':false}");
+                            "null,'external':false,'service':null}");
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
     expect_text(&last_exit.base, "{'code':null,'signal':null,'oom':false,'at':null}");
 }
@@ -41,7 +41,8 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'handoff_timeout_ms':5000,'limits':null,"
         "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
-        "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main'}");
+        "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
+        "'stop_delay_ms':0}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST
@@ -76,7 +77,7 @@ START_TEST(numbers_are_written_to_their_last_digit)
     Brood__DrainRequest drain = BROOD__DRAIN_REQUEST__INIT;
     drain.has_deadline_ms = 1;
     drain.deadline_ms = INT64_MIN;
-    expect_text(&drain.base, "{'deadline_ms':-9223372036854775808}");
+    expect_text(&drain.base, "{'deadline_ms':-9223372036854775808,'force':null}");
 }
 END_TEST
 

@@ -1,6 +1,7 @@
 /* test_manifest.c — many children in one document. */
 #include "model/limits.h"
 #include "model/manifest/manifest.h"
+#include "model/spec/spec.h"
 #include "tests/unit/model/model_test.h"
 
 static bool read_manifest(const char *quoted, struct manifest *manifest, struct fault *fault)
@@ -22,7 +23,7 @@ static struct manifest good_manifest(const char *quoted)
     return manifest;
 }
 
-START_TEST(children_are_counted_out)
+START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
 {
     struct manifest manifest =
         good_manifest("{'supervisor':'shop','strategy':'rest_for_one','max_children':9,"
@@ -31,7 +32,7 @@ START_TEST(children_are_counted_out)
                       "{'name':'db','command':['b'],'supervisor':'shop'},"
                       "{'name':'off','command':['b'],'count':0},"
                       "{'name':'one','command':['b'],'count':1}]}");
-    static const char *const names[] = {"web-0", "web-1", "web-2", "db", "one-0"};
+    static const char *const names[] = {"web", "db", "off", "one"};
     ck_assert_str_eq(manifest.supervisor, "shop");
     ck_assert_str_eq(manifest.supervisor_spec->name, "shop");
     ck_assert_uint_eq(manifest.supervisor_spec->max_children, 9);
@@ -45,6 +46,7 @@ START_TEST(children_are_counted_out)
     ck_assert_uint_eq(manifest.count, G_N_ELEMENTS(names));
     for (size_t i = 0; i < manifest.count; i++) {
         ck_assert_str_eq(manifest.children[i]->name, names[i]);
+        ck_assert_pstr_eq(manifest.children[i]->service, i != 1 ? names[i] : NULL);
         ck_assert_str_eq(manifest.children[i]->supervisor, "shop");
         ck_assert_ptr_eq(manifest.children[i]->umask, brood__child_spec__umask__default_value);
     }
@@ -109,6 +111,12 @@ static const struct refusal refusals[] = {
      "/children/0/after/b", "never completes"},
     {"{'children':[{'name':'a','command':['a'],'ports':{'p':80},'start_first':true}]}",
      "/children/0/start_first", "fixed port"},
+    {"{'children':[{'name':'a','command':['a'],'service':'b'}]}", "/children/0/service",
+     "set by the servers"},
+    {"{'children':[{'name':'a','command':['a'],'count':'per_node','restart':'transient'}]}",
+     "/children/0/restart", "must be permanent"},
+    {"{'update':{'canary':1,'on_failure':'continue'},'children':[]}", "/update/canary",
+     "cannot be 'continue'"},
     {"{'children':[7]}", "/children/0", "an object is expected"},
     {"{'children':[{'name':'a','command':['x']},{'name':'b','command':['x'],"
      "'backoff':{'max_ms':-1}}]}",
@@ -150,12 +158,27 @@ START_TEST(bad_manifests_are_refused)
 }
 END_TEST
 
+START_TEST(replica_names_are_valid_and_distinct)
+{
+    g_autofree char *node = g_strnfill(LIMIT_NAME_SIZE, 'n'), *other = g_strdup(node);
+    other[LIMIT_NAME_SIZE - 1] = 'm';
+    g_autofree char *first = replica_name_on_node("web", node);
+    g_autofree char *second = replica_name_on_node("web", other), *tenth = replica_name("web", 10);
+    ck_assert(name_is_valid(first) && name_is_valid(second));
+    ck_assert_str_ne(first, second);
+    ck_assert_int_eq(replica_index("web", tenth), 10);
+    static const char *const others[] = {"web", "web-", "web-01", "web-1x", "web1", "api-1"};
+    for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
+        ck_assert_int_eq(replica_index("web", others[i]), -1);
+}
+END_TEST
+
 START_TEST(a_full_manifest_is_read)
 {
     struct manifest manifest =
         good_manifest("{'children':[{'name':'a','command':['x'],'count':1000}]}");
-    ck_assert_uint_eq(manifest.count, LIMIT_MANIFEST_CHILDREN);
-    ck_assert_str_eq(manifest.children[999]->name, "a-999");
+    ck_assert_uint_eq(manifest.rule_count, 1);
+    ck_assert_int_eq(manifest.rules[0]->count, LIMIT_MANIFEST_CHILDREN);
     manifest_clear(&manifest);
 }
 END_TEST
@@ -164,9 +187,10 @@ Suite *manifest_suite(void)
 {
     Suite *suite = suite_create("manifest");
     TCase *cases = tcase_create("manifest");
-    tcase_add_test(cases, children_are_counted_out);
+    tcase_add_test(cases, an_entry_with_a_count_is_the_template_of_a_service);
     tcase_add_test(cases, without_a_supervisor_each_child_keeps_its_own);
     tcase_add_test(cases, bad_manifests_are_refused);
+    tcase_add_test(cases, replica_names_are_valid_and_distinct);
     tcase_add_test(cases, a_full_manifest_is_read);
     suite_add_tcase(suite, cases);
     return suite;

@@ -352,6 +352,17 @@ Brood__Command *deployment_request(uint64_t deployment, Brood__DeploymentRequest
     return command;
 }
 
+Brood__Command *service_request(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_SERVICE_REQUEST);
+    command->service_request = message_of(&brood__service_request__descriptor, text);
+    return command;
+}
+
 Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
                                    uint64_t deadline_index)
 {

@@ -11,6 +11,7 @@ Suite *suite_apply(void);
 Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
 Suite *suite_rollout(void);
+Suite *suite_services(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
 Suite *suite_cluster(void);
@@ -64,6 +65,8 @@ Brood__Command *by_token(const char *id, Brood__Command *command);
 /* From JSON that is written with single quotes. */
 Brood__Command *apply_manifest(const char *format, ...) G_GNUC_PRINTF(1, 2);
 Brood__Command *deployment_request(uint64_t deployment, Brood__DeploymentRequest__Kind kind);
+/* From a ServiceRequest in such JSON. */
+Brood__Command *service_request(const char *format, ...) G_GNUC_PRINTF(1, 2);
 Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
                                    uint64_t deadline_index);
 

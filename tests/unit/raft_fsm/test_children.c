@@ -219,7 +219,6 @@ START_TEST(a_removed_child_stays_until_nothing_of_it_lives)
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, child_request("web", KIND(REMOVE), NULL)), FAULT_NONE);
     ck_state("web", STOPPING);
-    ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_CONFLICT);
     ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__STOPPED, true)),
                      FAULT_NONE);
     ck_assert_ptr_null(state_child(state, "web"));

@@ -1,114 +1,10 @@
-/* Deployments, command by command. A second state applies the same commands, and is restored from
- * a snapshot before each: it is the leader that has just taken over, and must not differ. */
+/* Deployments, command by command. */
 #include "base/message.h"
-#include "model/json/json.h"
 #include "model/limits.h"
-#include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/era.h"
-#include "tests/unit/raft_fsm/build.h"
+#include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
-
-#define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
-
-static struct state *state;
-static uint64_t current; /* the deployment of the last answer */
-
-static void expect_same(GByteArray *a, GByteArray *b)
-{
-    ck_assert(a->len == b->len && memcmp(a->data, b->data, a->len) == 0);
-    g_byte_array_unref(a);
-    g_byte_array_unref(b);
-}
-
-static enum fault_code ask(Brood__Command *command)
-{
-    struct snapshot *held = snapshot_take(state);
-    GByteArray *before = snapshot_serialise(held);
-    struct state *successor = snapshot_restore(before->data, before->len, NULL);
-    ck_assert_ptr_nonnull(successor);
-    enum fault_code code = apply_code(successor, message_copy(&command->base));
-    struct apply_result result = apply(state, command);
-    if (result.deployment != 0) current = result.deployment;
-    expect_same(bytes_of(state), bytes_of(successor));
-    expect_same(before, snapshot_serialise(held));
-    apply_result_clear(&result);
-    snapshot_free(held);
-    state_free(successor);
-    return code;
-}
-#define DO(command) ck_assert_int_eq(ask(command), FAULT_NONE)
-
-static Brood__Command *release(int number, const char *update)
-{
-    return apply_manifest("{'supervisor':'shop','update':{%s},'children':"
-                          "[{'name':'web','count':3,'command':['%d']}]}",
-                          update, number);
-}
-
-/* Does what leader and agent would, until the child runs or is gone. */
-static void bring_up(const char *name)
-{
-    if (state_child(state, name)->want_down)
-        DO(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
-    if (state_child(state, name) == NULL) return;
-    if (state_child(state, name)->node == NULL) ask(assign(state, name, "n1"));
-    if (state_child(state, name)->incarnation == 0)
-        ask(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
-}
-
-static void pass(const char *name)
-{
-    bring_up(name);
-    DO(deployment_timeout(current, state_revision(state), 0));
-}
-
-static void crash(const char *name)
-{
-    DO(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
-}
-
-static void complete(const char *name)
-{
-    Brood__Command *end = report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
-    end->report->report->children[0]->incarnation = 1;
-    DO(end);
-}
-
-/* "running: 2/done 2/starting 1/waiting": each step's child has this program, and the step this
- * state. */
-static const char *picture(void)
-{
-    static char text[256];
-    const struct deployment *deployment = state_deployment(state, current);
-    int size = g_snprintf(
-        text, sizeof text,
-        "%s:", json_enum_name(&brood__deployment__state__descriptor, (int)deployment->head->state));
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct child_record *child = state_child(state, deployment->steps[i].name);
-        message_autofree Brood__ChildSpec *spec = child != NULL ? spec_unpack(child->spec) : NULL;
-        size += g_snprintf(text + size, sizeof text - (size_t)size, " %s/%s",
-                           spec != NULL ? spec->command[0] : "-",
-                           json_enum_name(&brood__deployment_step__state__descriptor,
-                                          (int)deployment->steps[i].state));
-    }
-    return text;
-}
-#define EXPECT(text) ck_assert_str_eq(picture(), text)
-
-static void set_up(void)
-{
-    state = state_new();
-    DO(register_node("n1", "n1", "boot"));
-    DO(release(1, ""));
-    pass("web-0"), pass("web-1"), pass("web-2");
-    EXPECT("succeeded: 1/done 1/done 1/done");
-}
-
-static void tear_down(void)
-{
-    state_free(state);
-}
 
 START_TEST(max_parallel_are_replaced_and_the_next_when_one_is_stable)
 {
@@ -268,8 +164,13 @@ START_TEST(the_same_manifest_joins_and_a_write_to_a_child_supersedes)
     pass("web-0");
     DO(release(2, ""));
     EXPECT("paused: 2/done 1/waiting 1/waiting");
-    DO(put_child("web-2", "9"));
-    EXPECT("aborted: 2/done 1/skipped 9/skipped");
+
+    DO(put_child("a", "1"));
+    DO(put_child("b", "1"));
+    DO(apply_manifest(
+        "{'update':{},'children':[{'name':'a','command':['2']},{'name':'b','command':['2']}]}"));
+    DO(put_child("b", "9"));
+    EXPECT("aborted: 2/starting 9/skipped");
     ck_assert_int_eq(ask(deployment_request(current, REQUEST(RESUME))), FAULT_CONFLICT);
     ck_assert_int_eq(ask(deployment_request(current, REQUEST(ROLLBACK))), FAULT_CONFLICT);
 }
@@ -328,7 +229,8 @@ START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_
     DO(deployment_request(undone, REQUEST(ROLLBACK)));
     DO(deployment_request(undone, REQUEST(ROLLBACK)));
     pass("web-2"), pass("web-0"), pass("web-1");
-    EXPECT("succeeded: j/skipped 1/done 1/done 1/done");
+    EXPECT("succeeded: 1/done 1/done 1/done");
+    ck_assert_uint_eq(state_child(state, "job")->generation, 1);
     ck_assert(state_deployment(state, undone)->head->state == DEPLOYMENT(ROLLED_BACK));
     ck_assert(!state_supervisor(state, "shop")->spec->has_max_restarts);
 }
@@ -403,23 +305,23 @@ END_TEST
 START_TEST(a_rollback_starts_what_the_supervisor_has_stopped_with_the_release)
 {
     DO(apply_manifest("{'supervisor':'shop','max_restarts':0,'on_limit':'stop_all','update':{},"
-                      "'children':[{'name':'web','count':2,'command':['2']}]}"));
+                      "'children':[{'name':'web','count':3,'command':['2']}]}"));
     bring_up("web-0"), crash("web-0");
     ck_assert(state_child(state, "web-2")->want_down);
-    pass("web-0"), bring_up("web-1"), bring_up("web-2");
-    EXPECT("rolled_back: 1/done 1/skipped");
-    ck_assert_int_eq(state_child(state, "web-1")->state, BROOD__CHILD_STATE__RUNNING);
-    ck_assert_int_eq(state_child(state, "web-2")->state, BROOD__CHILD_STATE__RUNNING);
+    pass("web-0"), pass("web-1"), pass("web-2");
+    EXPECT("rolled_back: 1/done 1/done 1/done");
 }
 END_TEST
 
 START_TEST(a_peer_that_is_down_does_not_block_the_child_that_it_comes_after)
 {
-    crash("web-1");
-    DO(apply_manifest(
-        "{'supervisor':'shop','update':{},'children':[{'name':'web-0','command':['2']},"
-        "{'name':'web-1','command':['2'],'after':{'web-0':'ready'}}]}"));
-    pass("web-0"), pass("web-1");
+    for (int i = 1; i <= 2; i++) {
+        DO(apply_manifest("{'update':{},'children':[{'name':'a','command':['%d'],'groups':['g']},"
+                          "{'name':'b','command':['%d'],'groups':['g'],'after':{'a':'ready'}}]}",
+                          i, i));
+        pass("a"), pass("b");
+        if (i == 1) crash("b");
+    }
     EXPECT("succeeded: 2/done 2/done");
 }
 END_TEST
@@ -452,8 +354,9 @@ START_TEST(generations_are_bounded_in_number_and_in_bytes)
         apply_code(state, put_child("small", small));
         apply_code(state, put_child("large", large));
     }
-    g_autoptr(GArray) small = child_generations(state_child(state, "small"));
-    g_autoptr(GArray) large = child_generations(state_child(state, "large"));
+    struct generation newest[] = {child_generation(state_child(state, "small")),
+                                  child_generation(state_child(state, "large"))};
+    g_autoptr(GArray) small = history_list(&newest[0]), large = history_list(&newest[1]);
     ck_assert_uint_eq(small->len, 1 + LIMIT_GENERATIONS);
     ck_assert_uint_eq(large->len, 1 + LIMIT_HISTORY_BYTES / 5000);
     message_autofree Brood__ChildSpec *oldest =
@@ -486,23 +389,59 @@ static Brood__Command *random_manifest(GRand *random)
     const char *policy = PICK(random, "", "'update':{},", "'update':{'start_first':true},",
                               "'update':{'start_first':true,'stable_ms':0,'on_failure':'pause'},",
                               "'update':{'max_parallel':2,'on_failure':'continue'},",
+                              "'update':{'canary':1,'stable_ms':0},",
                               "'strategy':'one_for_all','update':{'stable_ms':0},",
                               "'max_restarts':0,'on_limit':'stop_all','update':{},",
                               "'strategy':'rest_for_one','max_restarts':0,'on_limit':'stop_all',");
     const char *after = PICK(random, "", "", "'job':'completed'", "'job':'ready'");
-    int number = g_rand_int_range(random, 0, 9);
+    const char *shape =
+        PICK(random, "'web','count':0", "'web','count':1", "'web','count':2", "'web','count':3",
+             "'web','count':3", "'web'", "'other'", "'web','count':'per_node'");
     return apply_manifest("{'supervisor':'shop','prune':true,'adopt':true,%s'children':["
-                          "{'name':'web','count':%d,'command':['%d'],'after':{%s}},"
+                          "{'name':%s,'command':['%d'],'after':{%s}},"
                           "{'name':'job','restart':'transient','command':['j']}]}",
-                          policy, 1 + number / 3, number % 3, after);
+                          policy, shape, g_rand_int_range(random, 0, 3), after);
+}
+
+static Brood__Command *random_service_request(GRand *random)
+{
+    return service_request(
+        "{'name':'web','kind':%s}",
+        PICK(random, "'scale','count':1", "'scale','count':3", "'restart'", "'rollback'",
+             "'rollback','revision':1", "'rollback','pace':{'max_parallel':0}", "'stop'", "'start'",
+             "'start'", "'remove'", "'secrets','spec':{'name':'web','secrets':{'KEY':'one'}}",
+             "'secrets','spec':{'name':'web','secrets':{'KEY':null}}"));
+}
+
+static Brood__Command *random_node_command(GRand *random)
+{
+    const char *node = PICK(random, "n1", "n2");
+    switch (g_rand_int_range(random, 0, 6)) {
+    case 0: return node_change(node, BROOD__NODE_CHANGE__KIND__LOST);
+    case 1: return node_change(node, BROOD__NODE_CHANGE__KIND__DRAIN);
+    case 2:
+    case 3: return node_change(node, BROOD__NODE_CHANGE__KIND__UNDRAIN);
+    default: return register_node(node, node, "boot");
+    }
+}
+
+/* The newest deployment, or one of the few before it. */
+static Brood__Command *random_deployment_request(GRand *random)
+{
+    uint64_t number = current;
+    for (int back = g_rand_int_range(random, -3, 3); back > 0 && number > 1; back--)
+        while (--number > 1 && state_deployment(state, number) == NULL) {}
+    return deployment_request(number,
+                              (Brood__DeploymentRequest__Kind)g_rand_int_range(random, 0, 6));
 }
 
 static void random_move(GRand *random)
 {
-    const char *name = PICK(random, "web-0", "web-1", "web-2", "web-0.next", "web-1.next", "job");
-    int dice = g_rand_int_range(random, 0, 100), kind = g_rand_int_range(random, 0, 4);
+    const char *name = PICK(random, "web-0", "web-1", "web-2", "web-0.next", "web-1.next", "job",
+                            "web", "web.next", "web-n1", "other");
+    int dice = g_rand_int_range(random, 0, 140), kind = g_rand_int_range(random, 0, 4);
     if (dice < 6) ask(random_manifest(random));
-    else if (dice < 10) ask(deployment_request(current, (Brood__DeploymentRequest__Kind)kind));
+    else if (dice < 10) ask(random_deployment_request(random));
     else if (dice < 25) ask(deployment_timeout(current, state_revision(state), 0));
     else if (dice < 27) ask(deployment_timeout(current, 0, state_revision(state)));
     else if (dice < 31) ask(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
@@ -513,13 +452,16 @@ static void random_move(GRand *random)
     else if (dice < 36) ask(kind ? put_child(name, "9") : delete_supervisor("shop"));
     else if (dice < 39)
         ask(child_request(name, (Brood__ChildRequest__Kind)(kind + dice % 2), NULL));
+    else if (dice < 46) ask(random_service_request(random));
+    else if (dice < 49) ask(random_node_command(random));
+    else if (dice < 52) ask(assign(state, name, NULL));
     else if (state_child(state, name) != NULL) bring_up(name);
 }
 
 START_TEST(whatever_happens_a_deployment_ends_by_its_deadlines)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
-    for (int i = 0; i < 200; i++)
+    for (int i = 0; i < 300; i++)
         random_move(random);
     for (int i = 0; i < 20; i++)
         DO(deployment_timeout(current, state_revision(state), state_revision(state)));

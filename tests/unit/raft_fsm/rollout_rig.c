@@ -1,0 +1,98 @@
+#include "tests/unit/raft_fsm/rollout_rig.h"
+#include "base/message.h"
+#include "model/json/json.h"
+#include <string.h>
+
+struct state *state;
+uint64_t current;
+
+static void expect_same(GByteArray *a, GByteArray *b)
+{
+    ck_assert(a->len == b->len && memcmp(a->data, b->data, a->len) == 0);
+    g_byte_array_unref(a);
+    g_byte_array_unref(b);
+}
+
+enum fault_code ask(Brood__Command *command)
+{
+    struct snapshot *held = snapshot_take(state);
+    GByteArray *before = snapshot_serialise(held);
+    struct state *successor = snapshot_restore(before->data, before->len, NULL);
+    ck_assert_ptr_nonnull(successor);
+    enum fault_code code = apply_code(successor, message_copy(&command->base));
+    struct apply_result result = apply(state, command);
+    if (result.deployment != 0) current = result.deployment;
+    expect_same(bytes_of(state), bytes_of(successor));
+    expect_same(before, snapshot_serialise(held));
+    apply_result_clear(&result);
+    snapshot_free(held);
+    state_free(successor);
+    return code;
+}
+
+Brood__Command *release(int number, const char *update)
+{
+    return apply_manifest("{'supervisor':'shop','update':{%s},'children':"
+                          "[{'name':'web','count':3,'command':['%d']}]}",
+                          update, number);
+}
+
+void bring_up(const char *name)
+{
+    if (state_child(state, name)->want_down)
+        ask(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
+    if (state_child(state, name) == NULL) return;
+    if (state_child(state, name)->node == NULL) ask(assign(state, name, "n1"));
+    if (state_child(state, name)->incarnation == 0)
+        ask(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
+}
+
+void pass(const char *name)
+{
+    bring_up(name);
+    DO(deployment_timeout(current, state_revision(state), 0));
+}
+
+void crash(const char *name)
+{
+    DO(report(state, name, BROOD__CHILD_STATE__BACKOFF, false));
+}
+
+void complete(const char *name)
+{
+    Brood__Command *end = report(state, name, BROOD__CHILD_STATE__COMPLETED, true);
+    end->report->report->children[0]->incarnation = 1;
+    DO(end);
+}
+
+const char *picture(void)
+{
+    static char text[256];
+    const struct deployment *deployment = state_deployment(state, current);
+    int size = g_snprintf(
+        text, sizeof text,
+        "%s:", json_enum_name(&brood__deployment__state__descriptor, (int)deployment->head->state));
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct child_record *child = state_child(state, deployment->steps[i].name);
+        message_autofree Brood__ChildSpec *spec = child != NULL ? spec_unpack(child->spec) : NULL;
+        size += g_snprintf(text + size, sizeof text - (size_t)size, " %s/%s",
+                           spec != NULL ? spec->command[0] : "-",
+                           json_enum_name(&brood__deployment_step__state__descriptor,
+                                          (int)deployment->steps[i].state));
+    }
+    return text;
+}
+
+void set_up(void)
+{
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+    DO(release(1, ""));
+    pass("web-0"), pass("web-1"), pass("web-2");
+    EXPECT("succeeded: 1/done 1/done 1/done");
+}
+
+void tear_down(void)
+{
+    state_free(state);
+}
