@@ -3279,6 +3279,7 @@ components:
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
         plan: {"type": "object", "nullable": true, "description": "The sibling restart in progress", "properties": {"step": {"type": "string", "enum": ["stopping", "starting"]}, "reason": {"type": "string", "description": "Which child exited, and how"}, "begun_at": {"type": "string", "format": "date-time"}, "waiting": {"type": "integer", "description": "Children that are being handled now or are waiting for their turn"}}}
         reason: {"type": "string", "description": "Why the supervisor stopped all its children; cleared when one is started manually"}
+        order: {"type": "array", "items": {"type": "string"}, "description": "With `one_for_all` and `rest_for_one`: its children in the order in which they are restarted. Empty except in the response to a GET of this one supervisor"}
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
     Node:
@@ -3582,7 +3583,7 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
-        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
+        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "surge": {"type": "string", "nullable": true, "description": "The surge replica, while `state` and `reason` describe that one"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
     DeploymentList:
       type: object
       required: ["items", "next_cursor"]

@@ -347,7 +347,7 @@ static void show_plan(const struct supervisor_record *supervisor,
 }
 
 char *render_supervisor(const struct supervisor_record *supervisor,
-                        const struct supervisor_counts *counts, size_t *size)
+                        const struct supervisor_counts *counts, char **order, size_t *size)
 {
     Brood__Supervisor message = BROOD__SUPERVISOR__INIT;
     Brood__Supervisor__Counts shown = BROOD__SUPERVISOR__COUNTS__INIT;
@@ -358,6 +358,8 @@ char *render_supervisor(const struct supervisor_record *supervisor,
 
     message_borrow_fields(&message.base, &supervisor->spec->base);
     message.reason = supervisor->reason;
+    message.order = order;
+    message.n_order = order != NULL ? g_strv_length(order) : 0;
     if (supervisor->step != SIBLINGS_IDLE) {
         show_plan(supervisor, counts, &plan);
         message.plan = &plan;

@@ -33,9 +33,9 @@ char *render_external_name(const struct name_record *record, size_t *size);
  * NULL; `lease_remaining_ms` -1: not known; `penalty` of all its children together. */
 char *render_node(const struct node_record *node, const char *state_name, const char *stall,
                   size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size);
-/* With the read lock held, because `counts` points into the state. */
+/* With the read lock held, because `counts` points into the state. `order` may be NULL. */
 char *render_supervisor(const struct supervisor_record *supervisor,
-                        const struct supervisor_counts *counts, size_t *size);
+                        const struct supervisor_counts *counts, char **order, size_t *size);
 char *render_group(const char *name, size_t members, size_t running, size_t *size);
 char *render_event(const struct event *event, size_t *size);
 

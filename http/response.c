@@ -224,7 +224,7 @@ void response_refusal(struct request *request, const struct apply_result *result
     } else if (result->supervisor != NULL) {
         struct supervisor_counts counts =
             state_supervisor_counts(request_read_lock(request), result->supervisor->name);
-        text = render_supervisor(result->supervisor, &counts, &size);
+        text = render_supervisor(result->supervisor, &counts, NULL, &size);
         request_read_unlock(request); /* not sooner: `counts` points into the state */
         problem.supervisor = &object;
         request->etag = result->supervisor->modify_index;

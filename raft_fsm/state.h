@@ -244,6 +244,10 @@ typedef bool (*name_visitor)(const struct name_record *record, uint64_t refreshe
 void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit,
                           void *data);
 
+/* The names of a supervisor's children in the order in which it restarts them, for g_strfreev. NULL
+ * if its strategy does not depend on an order. */
+char **state_sibling_order(const struct state *state, const struct supervisor_record *supervisor);
+
 /* Sets a not-found fault, with a hint if the name is a node's or a service's.
  * Returns false, like fault_set. */
 bool state_no_child(const struct state *state, const char *name, const char *field,

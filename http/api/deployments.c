@@ -31,7 +31,7 @@ static Brood__Deployment *summary_of(const struct deployment *deployment)
     return message;
 }
 
-/* Sets `reason` and `unplaced`. */
+/* Sets `reason`, `unplaced` and `surge`. */
 static void explain_step(const struct state *state, const struct step *step,
                          Brood__DeploymentStep *shown)
 {
@@ -42,6 +42,7 @@ static void explain_step(const struct state *state, const struct step *step,
     shown->reason =
         child != NULL ? child_condition(child) : g_strdup(failure != NULL ? failure->reason : "");
     MESSAGE_SET(shown, unplaced, child != NULL && child_is_unplaced(child));
+    if (step->surge == SURGE_STARTING) shown->surge = g_steal_pointer(&name);
 }
 
 static Brood__Deployment *message_of(const struct state *state, const struct deployment *deployment)

@@ -39,7 +39,7 @@ static bool list_one(const struct supervisor_record *supervisor, void *data)
         return true;
     if (!list_has_room(listing->list)) return false;
     struct supervisor_counts counts = state_supervisor_counts(listing->state, supervisor->name);
-    g_autofree char *text = render_supervisor(supervisor, &counts, &size);
+    g_autofree char *text = render_supervisor(supervisor, &counts, NULL, &size);
     list_add(listing->list, supervisor->name, text, size);
     return true;
 }
@@ -66,7 +66,8 @@ void supervisors_get(struct request *request)
 
     if (supervisor != NULL) {
         struct supervisor_counts counts = state_supervisor_counts(state, name);
-        text = render_supervisor(supervisor, &counts, &size);
+        g_auto(GStrv) order = state_sibling_order(state, supervisor);
+        text = render_supervisor(supervisor, &counts, order, &size);
         request->etag = supervisor->modify_index;
     }
     request_read_unlock(request);
@@ -83,7 +84,7 @@ static void respond_result(struct request *request, unsigned status,
     struct supervisor_counts counts =
         state_supervisor_counts(request_read_lock(request), supervisor->name);
     size_t size = 0;
-    char *text = render_supervisor(supervisor, &counts, &size);
+    char *text = render_supervisor(supervisor, &counts, NULL, &size);
 
     request_read_unlock(request);
     request->etag = supervisor->modify_index;

@@ -21,6 +21,22 @@ int child_compare_order(const struct child_record *a, const struct child_record 
     return strcmp(a->name, b->name);
 }
 
+static int compare_siblings(const void *a, const void *b)
+{
+    return child_compare_order(*(struct child_record *const *)a, *(struct child_record *const *)b);
+}
+
+char **state_sibling_order(const struct state *state, const struct supervisor_record *supervisor)
+{
+    if (!supervisor_is_ordered(supervisor)) return NULL;
+    g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
+    g_ptr_array_sort(children, compare_siblings);
+    char **names = g_new0(char *, children->len + 1);
+    for (guint i = 0; i < children->len; i++)
+        names[i] = g_strdup(((const struct child_record *)children->pdata[i])->name);
+    return names;
+}
+
 static bool wants_to_run(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0;
