@@ -305,6 +305,21 @@ static int check_no_overlap(const cJSON *report)
     return EXIT_DONE;
 }
 
+/* Manifests that share a supervisor each report the others' entries as left over. */
+static void drop_listed(cJSON *report)
+{
+    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
+    cJSON *left_over = json_member(report, "left_over"), *item = NULL;
+    cJSON_ArrayForEach(item, json_member(report, "plan"))
+        g_hash_table_add(names, (char *)json_string_or_empty(item, "name"));
+    for (cJSON *name = left_over->child, *next = NULL; name != NULL; name = next) {
+        next = name->next;
+        if (g_hash_table_contains(names, name->valuestring))
+            cJSON_Delete(cJSON_DetachItemViaPointer(left_over, name));
+        else g_hash_table_add(names, name->valuestring);
+    }
+}
+
 /* What an owner's manifest omits may be in another of that owner's files. */
 static bool prunes_blindly(const struct manifest_set *set, const cJSON *manifest)
 {
@@ -358,5 +373,6 @@ int manifest_set_post(const struct manifest_set *set, struct api *api, enum mani
         if (exit_code != EXIT_DONE) return exit_code;
         add_result(*report, g_steal_pointer(&response.json), manifest, set->files);
     }
+    drop_listed(*report);
     return how == POST_APPLY ? EXIT_DONE : check_no_overlap(*report);
 }

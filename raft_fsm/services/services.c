@@ -293,7 +293,12 @@ bool service_has_policy(const struct service_record *service, const Brood__Updat
 {
     if (service->start_first != start_first) return false;
     if (service->update == NULL || update == NULL) return service->update == update;
-    return message_equal(&service->update->base, &update->base);
+    /* By value, so that a default that is written out equals one that is left out. */
+    const Brood__UpdatePolicy *own = service->update;
+    return own->max_parallel == update->max_parallel && own->stable_ms == update->stable_ms &&
+           own->deadline_ms == update->deadline_ms && own->on_failure == update->on_failure &&
+           own->max_failures == update->max_failures && !own->start_first == !update->start_first &&
+           own->canary == update->canary;
 }
 
 static void begin_revision(const struct state *state, struct service_record *next,

@@ -223,7 +223,7 @@ def an_export_of_services_changes_nothing_when_it_is_applied(cluster):
     says(
         cluster,
         DONE,
-        "0 created, 0 updated",
+        "0 created, 0 updated, 0 deleted, 9 unchanged\nd-",
         "apply",
         "--wait",
         "-f",
