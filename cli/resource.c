@@ -64,9 +64,13 @@ char *service_mixed_detail(const cJSON *service)
 char *service_mixed_advice(const cJSON *service)
 {
     const char *name = json_string_or_empty(service, "name");
-    g_autofree char *finish = g_strdup_printf("brood export %s | brood apply -f - --wait", name);
-    if (json_number(service, "outdated") > 0)
-        return g_strdup_printf("to go back: brood rollback %s; to finish: %s", name, finish);
-    if (json_true(service, "per_node")) return g_steal_pointer(&finish);
+    double revision = json_number(service, "revision");
+    if (json_number(service, "outdated") > 0) {
+        return g_strdup_printf(
+            "to go back: brood rollback %s; to finish: brood rollback %s --to %.0f", name, name,
+            revision);
+    }
+    if (json_true(service, "per_node"))
+        return g_strdup_printf("brood rollback %s --to %.0f", name, revision);
     return g_strdup_printf("brood scale %s %.0f", name, json_number(service, "count"));
 }

@@ -15,6 +15,11 @@
 #include "model/spec/spec_diff.h"
 #include <stdio.h>
 
+static const cJSON *newest(const struct api_response *response)
+{
+    return cJSON_GetArrayItem(json_member(response->json, "items"), 0);
+}
+
 /* A service's revisions have the same form as a child's generations. */
 static int get_generations(struct api *api, struct resource *resource,
                            struct api_response *response)
@@ -23,12 +28,11 @@ static int get_generations(struct api *api, struct resource *resource,
     if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *path =
         resource_path(resource, resource->service != NULL ? "/revisions" : "/generations");
-    return api_get(api, path, response) ? EXIT_DONE : api_fail(response);
-}
-
-static const cJSON *newest(const struct api_response *response)
-{
-    return cJSON_GetArrayItem(json_member(response->json, "items"), 0);
+    if (!api_get(api, path, response)) return api_fail(response);
+    const char *service = replica_service(newest(response));
+    if (resource->service != NULL || service == NULL) return EXIT_DONE;
+    return command_fail(EXIT_CONFLICT, "'%s' is a replica; its service '%s' has the revisions",
+                        resource->name, service);
 }
 
 /* NULL after an error message. */

@@ -29,7 +29,7 @@ bool manifest_set_needs_trial(const struct manifest_set *set);
 
 enum manifest_post {
     POST_PLAN,
-    POST_TRIAL, /* a dry run that waits, as an apply does, for a child that is being removed */
+    POST_TRIAL, /* a dry run that waits, as an apply does, for a supervisor being removed */
     POST_APPLY,
 };
 /* Posts the manifests in turn, up to the first that is refused. Returns the exit code.

@@ -333,6 +333,8 @@ const char *service_state(const cJSON *service)
     if (json_true(service, "mixed")) return "mixed";
     if (json_string(service, "deployment") != NULL) return "updating";
     if (json_is(service, "desired", "stopped")) return "stopped";
+    /* Its replicas are meant to end. */
+    if (json_is(json_member(service, "spec"), "restart", "temporary")) return "job";
     return json_number(service, "ready") < json_number(service, "count") ? "degraded" : "ready";
 }
 

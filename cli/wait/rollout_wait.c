@@ -201,7 +201,8 @@ static void print_line(const cJSON *deployment, const char *line)
 static const char *step_word(const cJSON *deployment, const cJSON *child)
 {
     bool returns = rolls_itself_back(deployment);
-    bool goes = json_is(child, "action", "delete"), restarts = json_is(child, "action", "restart");
+    bool goes = json_is(child, "action", "delete");
+    bool restarts = json_is(child, "action", "restart") && json_string(child, "surge") == NULL;
     if (json_is(child, "state", "watching")) return "ready";
     if (json_is(child, "state", "done")) return goes ? "removed" : returns ? "restored" : "done";
     if (json_is(child, "state", "starting"))

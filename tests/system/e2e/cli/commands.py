@@ -330,16 +330,22 @@ def following_commands_tell_what_happens(cluster):
 @scenario(servers=1, agents=1, seconds=60)
 def run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
     stubborn = ["/bin/sh", "-c", "trap '' TERM; exec sleep 100000"]
-    check(cluster, DONE, "run", "web", "--shutdown", "10m", "--", *stubborn)
-    pid = cluster.child("web")["pid"]
-    cluster.api("DELETE", "/v1/children/web", status=(202,))
-    began = time.monotonic()
-    refused = cluster.run("run", "web", "--timeout", "1s", "--", *stubborn, timeout=45)
-    took = time.monotonic() - began
-    os.kill(pid, signal.SIGKILL)
-    expect_equal(refused.returncode, CONFLICT, refused.stderr)
-    expect("being removed" in refused.stderr, refused.stderr)
-    expect(1 <= took < 15, f"it gave up after {took:.1f} s")
+    cluster.api("PUT", "/v1/supervisors/shop", {"name": "shop"}, status=201)
+    for name, supervisor, removed, code, words in (
+        ("web", "default", "children/web", TIMEOUT, "once the removed child"),
+        ("db", "shop", "supervisors/shop", CONFLICT, "being removed"),
+    ):
+        run = ("run", name, "--supervisor", supervisor)
+        check(cluster, DONE, *run, "--shutdown", "10m", "--", *stubborn)
+        pid = cluster.child(name)["pid"]
+        cluster.api("DELETE", f"/v1/{removed}", status=(202,))
+        began = time.monotonic()
+        refused = cluster.run(*run, "--timeout", "1s", "--", "/bin/sleep", "100000", timeout=45)
+        took = time.monotonic() - began
+        os.kill(pid, signal.SIGKILL)
+        expect_equal(refused.returncode, code, refused.stderr)
+        expect(words in refused.stderr, refused.stderr)
+        expect(1 <= took < 15, f"it gave up after {took:.1f} s")
 
 
 @scenario(servers=1, agents=1)

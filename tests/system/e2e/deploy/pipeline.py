@@ -545,7 +545,7 @@ def a_pipeline_checks_compares_runs_jobs_prunes_and_goes_back(cluster):
         "the report",
     )
     os.unlink(files[1])
-    plan = release("diff", 2, FAILED)
+    plan = release("diff", 2, FAILED, "--rolling", "1")
     expect_equal(
         [(step["name"], step["action"]) for step in plan["plan"]],
         [("api", "update"), ("mail", "delete"), ("web", "update")],

@@ -108,6 +108,7 @@ def commands_take_a_service_for_all_of_its_replicas(cluster):
         check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
         says(cluster, CONFLICT, "its service 'web'", "scale", "web-0", "2")
         says(cluster, CONFLICT, "is a service", "move", "web")
+        says(cluster, CONFLICT, "its service 'web'", "history", "web-0")
         check(cluster, USAGE, "logs", "web", "--previous")
 
         check(cluster, DONE, "stop", "web")
@@ -187,6 +188,13 @@ def canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     check(cluster, DONE, "rollback", "web")
     expect_equal(releases(cluster), [2] * 3, "after the repair")
     check(cluster, DONE, "status")
+
+    # The policy still has a canary, but only an apply pauses for it.
+    check(cluster, DONE, "deployments", "abort", canary(5))
+    finish = re.search(r"to finish: brood (.*)", check(cluster, FAILED, "status"))[1]
+    check(cluster, DONE, *finish.split())
+    expect_equal(releases(cluster), [5] * 3, "after following the advice")
+    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
 
 
 @scenario(servers=1, agents=1)
