@@ -74,7 +74,10 @@ void moves_advance(struct state *state)
     budget_open(&budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
-        const char *peer, *event = state_node(state, child->node)->draining ? "drain" : "move";
+        const struct node_record *node = state_node(state, child->node);
+        /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
+        if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
+        const char *peer, *event = node->draining ? "drain" : "move";
         bool waits = must_wait(&budget, child, &peer);
         if (waits && g_strcmp0(peer, child->rare->move_waits_for) == 0) continue;
         struct child_record *next = child_copy(child);

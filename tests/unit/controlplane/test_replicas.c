@@ -145,7 +145,7 @@ START_TEST(a_surge_replica_is_no_peer)
                         "'children':[{'name':'web','count':1,'command':['/bin/false']}]}"));
     round_at(NOW_MS);
     ck_assert_pstr_eq(child("web-0.next")->node, "n2");
-    /* With equal loads and peers, the first by name would be chosen. */
+    /* Neither the one that exists nor one that is chosen in this round makes n2 worse. */
     struct scheduler *scheduler = scheduler_new(state);
     for (int i = 0; i < 2; i++)
         ck_assert_str_eq(scheduler_choose(scheduler, child("web-0.next"), reason, 256)->name, "n2");
@@ -336,6 +336,22 @@ START_TEST(a_short_silence_of_the_node_does_not_release_the_waiting_replicas)
 }
 END_TEST
 
+START_TEST(a_waiting_replica_stops_at_its_turn_in_a_restart_of_its_siblings)
+{
+    add_three_nodes();
+    must(apply_manifest("{'supervisor':'shop','strategy':'one_for_all','children':["
+                        "{'name':'web','count':2,'command':['/bin/true']},"
+                        "{'name':'x','command':['/bin/true']},"
+                        "{'name':'y','command':['/bin/true']}]}"));
+    run_on("web-0", "n1"), run_on("web-1", "n1"), run_on("x", "n2"), run_on("y", "n2");
+    drain(false, -1);
+    must(report_spent(state, "y"));
+    ck_web("n1! n1?");
+    end("x");
+    ck_web("n1! n1!");
+}
+END_TEST
+
 START_TEST(a_replica_is_asked_for_its_state_only_at_its_turn)
 {
     add_three_nodes();
@@ -509,6 +525,7 @@ TCase *replica_tests(void)
     tcase_add_test(tests, a_member_of_its_group_uses_the_budget_until_it_leaves_the_group);
     tcase_add_test(tests, a_waiting_replica_leaves_at_once_when_it_stops_serving);
     tcase_add_test(tests, a_short_silence_of_the_node_does_not_release_the_waiting_replicas);
+    tcase_add_test(tests, a_waiting_replica_stops_at_its_turn_in_a_restart_of_its_siblings);
     tcase_add_test(tests, a_replica_is_asked_for_its_state_only_at_its_turn);
     tcase_add_test(tests, undrain_cancels_the_waits_of_the_drain_but_not_a_requested_move);
     tcase_add_loop_test(

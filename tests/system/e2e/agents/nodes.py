@@ -94,6 +94,32 @@ def a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     expect("forced" in said and "regardless of the availability budget" in said, said)
 
 
+@scenario(servers=1, agents=2, seconds=60)
+def a_move_is_not_reported_as_done_while_it_waits_for_a_peer(cluster):
+    gate = os.path.join(cluster.directory, "gate")
+    check = ["/bin/sh", "-c", 'test "$BROOD_NAME" = web-1 || test -e "$0"', gate]
+    ready = {"type": "command", "command": check}
+    cluster.apply([{"name": "web", "count": 2, "command": ["/bin/sleep", "1000"], "ready": ready}])
+    before = cluster.wait_state("web-1", "running")
+    response = cluster.request("POST", "/v1/children/web-1/move?wait=running&timeout_ms=300", {})
+    expect_equal(response.status, 504, f"the response to a move that waits: {response}")
+    done = cluster.run("move", "web-1", "--timeout", "300ms")
+    expect(done.returncode == 7 and "until 'web-0' is ready" in done.stderr, f"the move: {done}")
+    child = cluster.child("web-1")
+    expect_equal(
+        (child["pid"], child["ready"], child["move_waits_for"]),
+        (before["pid"], True, "web-0"),
+        "the replica meanwhile",
+    )
+    with open(gate, "w", encoding="ascii"):
+        pass
+    wait_until(
+        "it has moved",
+        lambda: cluster.child("web-1")["node"] not in (None, before["node"]),
+        20 * cluster.slow,
+    )
+
+
 @scenario(seconds=60)
 def what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     cluster.put(
