@@ -491,6 +491,21 @@ START_TEST(a_token_needs_the_rights_for_the_revision_that_it_returns_to)
 }
 END_TEST
 
+START_TEST(a_policy_whose_defaults_are_written_out_is_no_change)
+{
+    deploy(web_with(1, "'count':2"));
+    for (int max_parallel = 1; max_parallel <= 2; max_parallel++) {
+        struct apply_result result = apply(
+            state, apply_manifest("{'supervisor':'shop','update':{'max_parallel':%d,'canary':0},"
+                                  "'children':[{'name':'web','command':['1'],'count':2}]}",
+                                  max_parallel));
+        const Brood__PlanStep *step = result.plan->pdata[0];
+        ck_assert_str_eq(step->action, max_parallel == 1 ? "none" : "update");
+        apply_result_clear(&result);
+    }
+}
+END_TEST
+
 Suite *suite_services(void)
 {
     Suite *suite = suite_create("services");
@@ -501,6 +516,7 @@ Suite *suite_services(void)
     tcase_add_loop_test(tests, a_rollback_covers_the_replicas_that_were_added_since, 0, 2);
     tcase_add_test(tests, a_second_rollback_does_not_return_to_what_the_first_took_back);
     tcase_add_loop_test(tests, a_rollback_keeps_the_secrets_that_were_changed_since, 0, 2);
+    tcase_add_test(tests, a_policy_whose_defaults_are_written_out_is_no_change);
     tcase_add_test(tests, a_secret_that_breaks_the_first_replica_is_taken_back);
     tcase_add_test(tests, a_rollout_goes_on_after_a_new_secret_or_count);
     tcase_add_loop_test(tests, a_new_secret_of_a_child_neither_ends_its_rollout_nor_makes_it_good,
