@@ -38,7 +38,12 @@ static struct change *change_of(struct returning *returning, const char *name,
         change.was_stopped = model->was_stopped;
         change.update_before = model->update_before;
     }
-    if (workload.service != NULL) change.count = workload.service->count;
+    if (workload.service != NULL) {
+        change.count = workload.service->count;
+        /* The service goes with a deployment that was removing it, when this one supersedes that.
+         */
+        change.update_before = workload.service->update;
+    }
     change.count_before = change.count;
     struct change *added = deployment_add_change(draft, &change);
     g_hash_table_insert(returning->positions, added->name, GSIZE_TO_POINTER(draft->change_count));

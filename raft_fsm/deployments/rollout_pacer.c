@@ -207,14 +207,37 @@ static bool is_on_trial(const struct pacer *pacer, const struct step *step)
     return child == NULL || child->desired == BROOD__DESIRED__DESIRED_RUNNING;
 }
 
+/* A surge replica that the step has inherited from an older deployment runs another spec. */
+static bool surge_has_target(const struct pacer *pacer, const struct step *step)
+{
+    if (step->surge == SURGE_NONE) return false;
+    g_autofree char *name = step_surge_name(step);
+    const struct child_record *surge = state_child(pacer->state, name);
+    return surge != NULL && spec_equal(surge->spec, step->change->target);
+}
+
+static bool would_add_canary(const struct pacer *pacer, const struct step *step)
+{
+    return step->state == STEP(WAITING) && is_on_trial(pacer, step) &&
+           !surge_has_target(pacer, step);
+}
+
 static bool awaits_promotion(const struct pacer *pacer, const struct step *step)
 {
     const struct tally *tally = tally_of(pacer, step->change);
-    return step->action != STEP_ACTION(NONE) && step->surge == SURGE_NONE && tally->disrupts &&
-           tally->canaries >= pacer->deployment->head->update->canary && is_on_trial(pacer, step);
+    return step->action != STEP_ACTION(NONE) && tally->disrupts &&
+           tally->canaries >= pacer->deployment->head->update->canary &&
+           would_add_canary(pacer, step);
 }
 
 /* ---------------------------------------------------------------- all of it */
+
+/* Does a waiting step count for max_parallel, because it has a surge replica? */
+static bool keeps_turn(const struct pacer *pacer, const struct step *step)
+{
+    return step->state == STEP(WAITING) && step->surge != SURGE_NONE && !is_held(pacer, step) &&
+           !would_add_canary(pacer, step);
+}
 
 static void count_step(struct pacer *pacer, const struct step *step)
 {
@@ -222,16 +245,15 @@ static void count_step(struct pacer *pacer, const struct step *step)
     if (g_hash_table_contains(pacer->stranded, step)) return;
     bool waits = step->state == STEP(WAITING);
     bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
-    bool keeps_turn = waits && step->surge != SURGE_NONE && !is_held(pacer, step);
     bool replaces = step->action == STEP_ACTION(CREATE) || step->action == STEP_ACTION(UPDATE);
-    pacer->busy += step->disrupts && (begun || keeps_turn);
+    pacer->busy += step->disrupts && (begun || keeps_turn(pacer, step));
     pacer->moving = pacer->moving || begun;
     pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
     pacer->failed = pacer->failed || step->state == STEP(FAILED);
     tally->replacing += replaces && (waits || begun);
     tally->has_failed = tally->has_failed || (replaces && step->state == STEP(FAILED));
     tally->disrupts = tally->disrupts || step->disrupts;
-    tally->canaries += (!waits || step->surge != SURGE_NONE) && is_on_trial(pacer, step);
+    tally->canaries += is_on_trial(pacer, step) && !would_add_canary(pacer, step);
 }
 
 void pacer_open(struct pacer *pacer, const struct state *state, const struct deployment *deployment)
@@ -297,7 +319,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child)
 {
     const Brood__Deployment *head = pacer->deployment->head;
-    bool needs_turn = step->disrupts && step->surge == SURGE_NONE;
+    bool needs_turn = step->disrupts && !keeps_turn(pacer, step);
     bool full = head->update->max_parallel > 0 && pacer->busy >= head->update->max_parallel;
     bool repairs = deployment_is_rollback(pacer->deployment) && !child_is_up(child);
     if (needs_turn && full && !repairs) return PACER_WAIT;
@@ -313,8 +335,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                   !spec_equal(child_assigned_spec(child), step->change->target));
     if (stops && pacer_may_stop(pacer, step, child) != PACER_GO) return PACER_WAIT;
     pacer->busy += needs_turn;
-    tally_of(pacer, step->change)->canaries +=
-        step->surge == SURGE_NONE && is_on_trial(pacer, step);
+    tally_of(pacer, step->change)->canaries += would_add_canary(pacer, step);
     return PACER_GO;
 }
 

@@ -169,7 +169,8 @@ static void derive_wanted(struct derivation *derivation, char *name)
 static void derive_unwanted(struct derivation *derivation, const struct child_record *child)
 {
     const struct step *former = take_former(derivation, child->name);
-    if (former != NULL && former->action == STEP_ACTION(DELETE) && !derivation->reverses)
+    if (former != NULL && former->action == STEP_ACTION(DELETE) && former->state != STEP(SKIPPED) &&
+        !derivation->reverses)
         append(derivation, former);
     else
         append_new(derivation, &(struct step){.name = child->name, .action = STEP_ACTION(DELETE)},

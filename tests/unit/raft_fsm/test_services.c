@@ -312,6 +312,16 @@ START_TEST(a_lower_count_keeps_a_replica_that_serves_in_the_place_of_a_broken_on
 }
 END_TEST
 
+START_TEST(a_lower_count_removes_a_replica_that_a_rollback_has_spared)
+{
+    DO(web_with(2, "'count':2"));
+    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    DO(WEB("'scale','count':1"));
+    settle();
+    expect_children("web-0=1");
+}
+END_TEST
+
 START_TEST(scaling_does_not_roll_out_what_was_aborted)
 {
     DO(release(2, ""));
@@ -349,6 +359,28 @@ START_TEST(canaries_wait_for_promotion)
     else crash("web-0");
     settle();
     EXPECT(_i == 0 ? "succeeded: 2/done 2/done 2/done" : "rolled_back: 1/done 1/skipped 1/skipped");
+}
+END_TEST
+
+START_TEST(inherited_surge_replicas_allow_no_more_canaries)
+{
+    DO(release(2, "'start_first':true,'max_parallel':2"));
+    bring_up("web-0.next"), pass("web-1.next");
+    EXPECT("running: 2/starting 2/starting 1/waiting");
+    DO(release(3, "'start_first':true,'max_parallel':2,'canary':1"));
+    settle();
+    EXPECT("paused: 3/done 2/waiting 1/waiting");
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(a_rollback_that_interrupts_a_removal_keeps_the_policy)
+{
+    DO(apply_manifest("{'supervisor':'shop','update':{},'prune':true,'allow_empty':true,"
+                      "'children':[]}"));
+    expect_children("");
+    DO(WEB("'rollback','revision':1"));
+    ck_assert_ptr_nonnull(state_service(state, "web")->update);
 }
 END_TEST
 
@@ -532,9 +564,12 @@ Suite *suite_services(void)
         tests, a_release_spares_the_last_replica_that_serves_and_a_rollback_does_not, 0, 2);
     tcase_add_test(tests, a_lower_count_removes_the_highest_replicas_without_prune);
     tcase_add_test(tests, a_lower_count_keeps_a_replica_that_serves_in_the_place_of_a_broken_one);
+    tcase_add_test(tests, a_lower_count_removes_a_replica_that_a_rollback_has_spared);
     tcase_add_test(tests, scaling_does_not_roll_out_what_was_aborted);
     tcase_add_test(tests, a_restart_goes_one_at_a_time_and_stops_at_a_failure);
     tcase_add_loop_test(tests, canaries_wait_for_promotion, 0, 3);
+    tcase_add_test(tests, inherited_surge_replicas_allow_no_more_canaries);
+    tcase_add_test(tests, a_rollback_that_interrupts_a_removal_keeps_the_policy);
     tcase_add_test(tests, a_stopped_replica_is_no_canary_and_holds_nothing_up);
     tcase_add_test(tests, what_comes_after_a_stopped_service_is_refused_at_once);
     tcase_add_test(tests, the_time_to_stop_does_not_count_against_the_deadline);
