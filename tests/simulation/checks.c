@@ -8,6 +8,7 @@
 #include "tests/simulation/lease_checks.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include <raft.h>
@@ -41,7 +42,7 @@ void checks_open(const struct checks_options *options)
 {
     memset(&checks, 0, sizeof checks);
     checks.options = *options;
-    rollouts_open();
+    rollout_checks_open();
     lease_checks_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
@@ -59,7 +60,7 @@ void checks_close(void)
     g_hash_table_unref(checks.digests);
     g_hash_table_unref(checks.events);
     g_hash_table_unref(checks.done);
-    rollouts_close();
+    rollout_checks_close();
     lease_checks_close();
 }
 
@@ -281,6 +282,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     if (!entry_read_header(bytes, size, &header) || result->fault.code != FAULT_NONE) return;
     Brood__Command *command = brood__command__unpack(NULL, header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
+    rollout_checks_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
     } else if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {
@@ -370,7 +372,6 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
     if (before == NULL) {
         check_state(state, bytes, size, result);
         follow_supervisors(state);
-        rollouts_check(state);
         g_hash_table_insert(checks.done, g_memdup2(&key, sizeof key),
                             g_memdup2(&result->revision, sizeof result->revision));
     } else if (*before != result->revision) {
@@ -439,7 +440,7 @@ static int on_apply(struct raft_fsm *raft, const struct raft_buffer *entry, void
 {
     watched.state = fsm_state(raft->data);
     watched.entry = entry;
-    rollouts_before(watched.state);
+    rollout_checks_before(watched.state);
     int status = watched.apply(raft, entry, result);
     if (status != 0) world_fail("an entry cannot be applied: %s", raft_strerror(status));
     return status;

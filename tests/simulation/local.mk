@@ -27,6 +27,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/node.c tests/simulation/node.h \
 	tests/simulation/process_behaviour.c tests/simulation/process_behaviour.h \
 	tests/simulation/recovery.c tests/simulation/recovery.h \
+	tests/simulation/rollout_checks.c tests/simulation/rollout_checks.h \
 	tests/simulation/rollouts.c tests/simulation/rollouts.h \
 	tests/simulation/raft_disk.c tests/simulation/raft_disk.h tests/simulation/raft_wire.c tests/simulation/raft_wire.h \
 	tests/simulation/scenario.c tests/simulation/scenario.h \

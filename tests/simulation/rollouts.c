@@ -3,202 +3,340 @@
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
 #include "raft_fsm/deployments/deployments.h"
-#include "tests/simulation/coverage.h"
+#include "raft_fsm/deployments/history.h"
+#include "tests/simulation/node.h"
+#include "tests/simulation/rollout_checks.h"
+#include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
 #include <string.h>
 
-#define REPLICAS 4
-#define STABLE_MS 2000
+#define COUNT_MAX 5
+#define STABLE_MS 700
+#define GAP (4 * SECOND) /* between two requests, on average */
 
-static const char *const names[REPLICAS] = {"app-0", "app-1", "app-2", "app-3"};
+#define SERVICE_REQUEST(kind) BROOD__SERVICE_REQUEST__KIND__##kind
+#define DEPLOYMENT_REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
 
 static struct {
-    moment until;
-    unsigned releases;
-    uint64_t newest;                /* deployment */
-    uint64_t generations[REPLICAS]; /* before the entry, of those that were running; else 0 */
-    GHashTable *ready; /* "name/fencing token" → moment of its first report as running */
+    moment until; /* 0: this world has no services */
+    bool has_per_node, has_channel;
+    unsigned releases, requests;
+    bool release_is_broken; /* the newest one */
 } rollouts;
 
 void rollouts_open(void)
 {
     memset(&rollouts, 0, sizeof rollouts);
-    rollouts.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
 }
 
-void rollouts_close(void)
+static unsigned draw(unsigned limit)
 {
-    g_hash_table_unref(rollouts.ready);
+    return (unsigned)random_below(RANDOM_WORKLOAD, limit);
 }
 
-/* ---- the workload */
-
-/* The release's number is its message, and its program's argument. */
-static void draw_release(Brood__Command *command)
+/* The key makes a repeated request harmless, and names it in the trace. */
+static void G_GNUC_PRINTF(2, 3) set_key(Brood__Command *command, const char *format, ...)
 {
-    unsigned number = ++rollouts.releases, dice = (unsigned)random_below(RANDOM_WORKLOAD, 420);
-    g_autofree char *text = g_strdup_printf(
-        "{'supervisor':'app','message':'%u','update':{'max_parallel':%d,'stable_ms':%d,"
-        "'deadline_ms':30000,'max_failures':%d,'on_failure':'%s','start_first':%s},"
-        "'children':[{'name':'app','count':%d,'shutdown_ms':1000,'command':['%s','%u']}]}",
-        number, dice % 3 == 0 ? 2 : 1, STABLE_MS, dice < 210 ? 1 : 3,
-        dice % 5 == 0 ? "pause" : "rollback", dice % 4 == 0 ? "true" : "false", REPLICAS,
-        dice % 7 == 0 ? "/no/such" : "/bin/work", number);
-    cJSON *json = cJSON_Parse(g_strdelimit(text, "'", '"'));
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    command->idempotency_key = g_strdup_printf("#%u %s", ++rollouts.requests, text);
+}
+
+/* ---- releases */
+
+/* The field "update" with a comma, or "". For g_free. */
+static char *draw_update(void)
+{
+    static const char *const reactions[] = {"rollback", "rollback", "rollback", "pause",
+                                            "continue"};
+    if (draw(5) == 0) return g_strdup("");
+    unsigned max_parallel = draw(3) == 0 ? 2 : 1, max_failures = draw(2) == 0 ? 1 : 3;
+    const char *reaction = reactions[draw(G_N_ELEMENTS(reactions))];
+    unsigned canary = strcmp(reaction, "continue") != 0 && draw(3) == 0 ? 1 + draw(2) : 0;
+    return g_strdup_printf("'update':{'max_parallel':%u,'stable_ms':%d,'deadline_ms':30000,"
+                           "'max_failures':%u,'on_failure':'%s','canary':%u,'start_first':%s},",
+                           max_parallel, STABLE_MS, max_failures, reaction, canary,
+                           draw(4) == 0 ? "true" : "false");
+}
+
+static void append_entry(GString *text, const char *name, const char *count)
+{
+    g_string_append_printf(text,
+                           "{'name':'%s','count':%s,'shutdown_ms':1000,'channel':%s,"
+                           "'handoff_timeout_ms':1000,'command':['%s','%u']}",
+                           name, count, rollouts.has_channel ? "true" : "false",
+                           rollouts.release_is_broken ? "/no/such" : "/bin/work",
+                           rollouts.releases);
+}
+
+/* Mostly a new release; otherwise the last one again, with another count and policy. */
+static Brood__Command *draw_apply(void)
+{
+    if (rollouts.releases == 0 || draw(6) != 0)
+        rollouts.release_is_broken = rollouts.releases++ > 0 && draw(6) == 0;
+    g_autofree char *update = draw_update();
+    g_autofree char *count = g_strdup_printf("%u", draw(2) == 0 ? 4 : 2 + draw(COUNT_MAX - 1));
+    g_autoptr(GString) text = g_string_new(NULL);
+    g_string_printf(text, "{'supervisor':'app','message':'%u',%s'children':[", rollouts.releases,
+                    update);
+    append_entry(text, SERVICE_COUNTED, count);
+    if (rollouts.has_per_node)
+        append_entry(g_string_append_c(text, ','), SERVICE_PER_NODE, "'" COUNT_PER_NODE_TEXT "'");
+    cJSON *json = cJSON_Parse(g_strdelimit(g_string_append(text, "]}")->str, "'", '"'));
     Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
     struct manifest manifest;
     struct fault fault;
     if (!manifest_from_json(json, &manifest, &fault)) g_error("%s", fault.detail);
     manifest_to_command(&manifest, &apply);
+    Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
     command->apply_manifest = message_copy(&apply.base);
-    command->idempotency_key = g_strdup_printf("release-%u", number);
+    set_key(command, "apply %srelease %u, count %s %s", rollouts.release_is_broken ? "broken " : "",
+            rollouts.releases, count, update);
     manifest_clear(&manifest);
     cJSON_Delete(json);
+    return command;
+}
+
+/* ---- requests for services and deployments */
+
+static Brood__Pace *draw_pace(void)
+{
+    if (draw(6) != 0) return NULL;
+    Brood__Pace *pace = message_new(&brood__pace__descriptor);
+    MESSAGE_SET(pace, max_parallel, draw(3));
+    if (draw(2) == 0) MESSAGE_SET(pace, stable_ms, 0);
+    return pace;
+}
+
+static Brood__ChildSpec *secret_spec(const char *name, uint64_t value)
+{
+    g_autofree char *json = g_strdup_printf(
+        "{\"name\":\"%s\",\"secrets\":{\"TOKEN\":\"%" G_GUINT64_FORMAT "\"}}", name, value);
+    return (Brood__ChildSpec *)json_decode_text(&brood__child_spec__descriptor, json, strlen(json),
+                                                &(struct fault){0});
+}
+
+/* `number` is the count, the secret, or the revision to return to (0: the default). Takes ownership
+ * of `pace`. */
+static Brood__Command *service_command(const char *name, Brood__ServiceRequest__Kind kind,
+                                       uint64_t number, Brood__Pace *pace)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    Brood__ServiceRequest *request = message_new(&brood__service_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_SERVICE_REQUEST;
+    command->service_request = request;
+    request->name = g_strdup(name);
+    request->kind = kind;
+    request->pace = pace;
+    if (kind == SERVICE_REQUEST(SCALE)) MESSAGE_SET(request, count, (uint32_t)number);
+    if (kind == SERVICE_REQUEST(SECRETS)) request->spec = secret_spec(name, number);
+    if (kind == SERVICE_REQUEST(ROLLBACK) && number != 0) MESSAGE_SET(request, revision, number);
+    set_key(command, "%s %s %" G_GUINT64_FORMAT "%s",
+            json_enum_name(&brood__service_request__kind__descriptor, kind), name, number,
+            pace != NULL ? " with a pace" : "");
+    return command;
+}
+
+static Brood__Command *draw_service_request(const struct state *state)
+{
+    const char *name = rollouts.has_per_node && draw(3) == 0 ? SERVICE_PER_NODE : SERVICE_COUNTED;
+    const struct service_record *service = state_service(state, name);
+    Brood__Pace *pace = draw_pace();
+    switch (draw(6)) {
+    case 0:
+    case 1:
+        return service_command(SERVICE_COUNTED, SERVICE_REQUEST(SCALE), 1 + draw(COUNT_MAX), pace);
+    case 2: return service_command(name, SERVICE_REQUEST(RESTART), 0, pace);
+    case 3: return service_command(name, SERVICE_REQUEST(SECRETS), rollouts.requests, pace);
+    case 4: return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
+    default:
+        return service_command(name, SERVICE_REQUEST(ROLLBACK),
+                               1 + (service != NULL ? draw((unsigned)service->revision) : 0), pace);
+    }
+}
+
+static Brood__Command *deployment_command(const struct deployment *deployment,
+                                          Brood__DeploymentRequest__Kind kind)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    Brood__DeploymentRequest *request = message_new(&brood__deployment_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST;
+    command->deployment_request = request;
+    request->deployment = deployment->head->create_index;
+    request->kind = kind;
+    if (kind == DEPLOYMENT_REQUEST(ROLLBACK) || kind == DEPLOYMENT_REQUEST(RESTORE))
+        request->pace = draw_pace();
+    set_key(command, "%s %s%s", json_enum_name(&brood__deployment_request__kind__descriptor, kind),
+            deployment->head->id, request->pace != NULL ? " with a pace" : "");
+    return command;
+}
+
+static bool collect_deployment(const struct deployment *deployment, void *all)
+{
+    g_ptr_array_add(all, (void *)deployment);
+    return true;
+}
+
+/* `all` are the deployments, newest first. */
+static Brood__Command *draw_deployment_request(const GPtrArray *all)
+{
+    static const Brood__DeploymentRequest__Kind while_active[] = {
+        DEPLOYMENT_REQUEST(PAUSE), DEPLOYMENT_REQUEST(RESUME), DEPLOYMENT_REQUEST(ABORT),
+        DEPLOYMENT_REQUEST(ROLLBACK), DEPLOYMENT_REQUEST(ROLLBACK)};
+    const struct deployment *deployment = all->pdata[draw(2) == 0 ? 0 : draw(all->len)];
+    if (deployment_is_active(deployment))
+        return deployment_command(deployment, while_active[draw(G_N_ELEMENTS(while_active))]);
+    return deployment_command(deployment, draw(2) == 0 ? DEPLOYMENT_REQUEST(ROLLBACK)
+                                                       : DEPLOYMENT_REQUEST(RESTORE));
+}
+
+/* ---- drains and moves */
+
+static void undrain(void *node)
+{
+    workload_submit(workload_node(node, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+    g_free(node);
+}
+
+static Brood__Command *draw_move(void)
+{
+    if (draw(3) == 0) {
+        g_autofree char *replica = replica_name(SERVICE_COUNTED, draw(COUNT_MAX - 1));
+        return workload_child(replica, BROOD__CHILD_REQUEST__KIND__MOVE, NULL);
+    }
+    char *node = g_strdup_printf("n%u", 1 + draw(nodes_count()));
+    Brood__Command *command = workload_node(node, BROOD__NODE_CHANGE__KIND__DRAIN);
+    unsigned dice = draw(8);
+    if (dice == 0) MESSAGE_SET(command->node_change, force, true);
+    if (dice == 1) MESSAGE_SET(command->node_change, deadline_ms, 2000 + draw(6000));
+    moment end = world_now() + SECOND + random_below(RANDOM_WORKLOAD, 3 * GAP);
+    world_at(MIN(end, rollouts.until), NULL, undrain, g_free, node);
+    return command;
+}
+
+/* ---- all of them */
+
+/* Operators look at the leader's state before they act. Without a leader they can only apply. */
+static Brood__Command *draw_command(void)
+{
+    const struct server *leader = servers_leader();
+    g_autoptr(GPtrArray) all = g_ptr_array_new();
+    if (leader != NULL)
+        state_each_deployment(server_state(leader), UINT64_MAX, collect_deployment, all);
+    if (all->len == 0) return draw_apply();
+    const struct deployment *newest = all->pdata[0];
+    if (newest->head->state == DEPLOYMENT(PAUSED) && draw(3) != 0)
+        return deployment_command(newest, newest->head->awaits_promotion
+                                              ? DEPLOYMENT_REQUEST(PROMOTE)
+                                              : DEPLOYMENT_REQUEST(RESUME));
+    unsigned dice = draw(100);
+    return dice < 30   ? draw_apply()
+           : dice < 68 ? draw_service_request(server_state(leader))
+           : dice < 84 ? draw_deployment_request(all)
+                       : draw_move();
 }
 
 static void submit_more(void *data)
 {
     (void)data;
     if (world_now() >= rollouts.until) return;
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    if (random_happens(RANDOM_WORKLOAD, 600)) {
-        draw_release(command);
-    } else {
-        command->kind_case = BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST;
-        command->deployment_request = message_new(&brood__deployment_request__descriptor);
-        command->deployment_request->deployment = rollouts.newest;
-        command->deployment_request->kind =
-            (Brood__DeploymentRequest__Kind)random_below(RANDOM_WORKLOAD, 4);
-    }
-    workload_submit(command, NULL, NULL);
-    world_in(random_below(RANDOM_WORKLOAD, 40 * SECOND), NULL, submit_more, NULL, NULL);
+    workload_submit(draw_command(), NULL, NULL);
+    world_in(random_below(RANDOM_WORKLOAD, 2 * GAP), NULL, submit_more, NULL, NULL);
 }
 
 void rollouts_begin(moment until)
 {
     rollouts.until = until;
+    rollouts.has_per_node = draw(3) == 0;
+    rollouts.has_channel = draw(4) == 0;
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
 }
 
-/* ---- the promises */
+/* ---- after the last fault */
 
-static bool runs(const struct child_record *child)
+static bool find_running(const struct deployment *deployment, void *why)
 {
-    return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING;
+    if (deployment->head->state != DEPLOYMENT(RUNNING)) return true;
+    *(char **)why = g_strdup_printf("%s is still running", deployment->head->id);
+    return false;
 }
 
-static const struct child_record *surge_replica_of(const struct state *state, const char *name)
+struct search {
+    const struct state *state;
+    char *why;
+};
+
+static bool find_surge_replica(const struct child_record *child, void *data)
 {
-    g_autofree char *its = g_strconcat(name, ".next", NULL);
-    return state_child(state, its);
+    struct search *search = data;
+    if (child->rare->surge && state_step(search->state, child->name) == NULL)
+        search->why = g_strdup_printf("the surge replica %s is left", child->name);
+    return search->why == NULL;
 }
 
-void rollouts_before(const struct state *state)
+/* A rollback can only be expected to succeed if its replicas have somewhere to run. */
+static char *nodes_unsettled(const struct state *state)
 {
-    for (size_t i = 0; i < REPLICAS; i++) {
-        const struct child_record *child = state_child(state, names[i]);
-        rollouts.generations[i] = runs(child) ? child->generation : 0;
+    bool has_room = false;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (at.node->state != BROOD__NODE_STATE__NODE_READY || at.node->draining ||
+            at.node->leaving)
+            return g_strdup_printf("%s is %s", at.node->name,
+                                   state_node_state_name(state, at.node));
+        has_room = has_room || state_node_refuses(at.node, NULL, NULL) == NULL;
     }
-}
-
-/* Never fewer ready than promised: faults may take any number, but a rollout takes no more. */
-static void check_stop(const struct state *state, const struct child_record *child)
-{
-    const struct deployment *deployment = state_deployment(state, child->lineage.deployment);
-    unsigned missing = 0, allowed = deployment->head->update->max_parallel;
-    coverage_count(COVERED_REPLACED);
-    for (size_t i = 0; i < REPLICAS; i++) {
-        const struct child_record *peer = state_child(state, names[i]);
-        const struct step *step = state_step(state, names[i]);
-        missing += peer != NULL && !peer->removing && !runs(peer) &&
-                   (step == NULL || step_target(step) != NULL);
-    }
-    if (missing > allowed) {
-        world_fail("fewer are ready than promised: %s stops %s, and %u are missing instead of %u",
-                   deployment->head->id, child->name, missing, allowed);
-    }
-    if (!deployment->head->update->start_first) return;
-    coverage_count(COVERED_SURGE_SERVED);
-    if (!runs(surge_replica_of(state, child->name)))
-        world_fail("%s stops %s, and nothing stands in", deployment->head->id, child->name);
-}
-
-static moment ready_for(const struct child_record *child)
-{
-    moment now = world_now();
-    g_autofree char *key =
-        g_strdup_printf("%s/%" G_GUINT64_FORMAT, child->name, child_fencing_token(child));
-    const moment *since = g_hash_table_lookup(rollouts.ready, key);
-    if (since != NULL) return now - *since;
-    g_hash_table_insert(rollouts.ready, g_steal_pointer(&key), g_memdup2(&now, sizeof now));
-    return 0;
-}
-
-static void check_step(const struct state *state, const struct step *step)
-{
-    const struct child_record *child = state_child(state, step->name);
-    bool passes = step->state == STEP(DONE) && step->since_index == state_revision(state);
-    if (passes && step_target(step) != NULL &&
-        (!runs(child) || ready_for(child) < STABLE_MS * MILLISECOND * 95 / 100))
-        world_fail("%s has passed before it was ready for stable_ms", step->name);
-}
-
-static void check_end(const struct state *state, const Brood__Deployment *head)
-{
-    bool succeeded = head->state == DEPLOYMENT(SUCCEEDED);
-    if (head->rollback_of != NULL || (!succeeded && head->state != DEPLOYMENT(ROLLED_BACK))) return;
-    coverage_count(succeeded ? COVERED_ROLLED_OUT : COVERED_ROLLED_BACK);
-    for (size_t i = 0; i < REPLICAS; i++) {
-        const struct child_record *child = state_child(state, names[i]);
-        message_autofree Brood__ChildSpec *spec =
-            child != NULL && !child->removing ? spec_unpack(child->spec) : NULL;
-        if ((spec != NULL && strcmp(spec->command[1], head->message) == 0) != succeeded)
-            world_fail("%s has ended, and %s does not have the release that it says", head->id,
-                       names[i]);
-    }
-}
-
-static bool check_deployment(const struct deployment *deployment, void *state)
-{
-    const Brood__Deployment *head = deployment->head;
-    rollouts.newest = MAX(rollouts.newest, head->create_index);
-    if (head->modify_index != state_revision(state)) return true;
-    trace("%s: %s %s", head->id,
-          json_enum_name(&brood__deployment__state__descriptor, (int)head->state), head->reason);
-    if (deployment->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);
-    if (head->superseded_by != NULL) coverage_count(COVERED_SUPERSEDED);
-    for (size_t i = 0; i < deployment->step_count; i++)
-        check_step(state, &deployment->steps[i]);
-    check_end(state, head);
-    return true;
-}
-
-void rollouts_check(const struct state *state)
-{
-    for (size_t i = 0; i < REPLICAS; i++) {
-        const struct child_record *child = state_child(state, names[i]);
-        if (runs(child)) ready_for(child);
-        /* The same entry may have brought the news that it is down anyway, or that its node shuts
-         * down. */
-        if (child != NULL && rollouts.generations[i] != 0 &&
-            child->generation != rollouts.generations[i] &&
-            child->reported_state == BROOD__CHILD_STATE__RUNNING &&
-            !(child->node != NULL && state_node(state, child->node)->leaving) &&
-            strcmp(child->reason, "its spec has changed") == 0)
-            check_stop(state, child);
-    }
-    state_each_deployment(state, UINT64_MAX, check_deployment, (void *)state);
+    return has_room ? NULL : g_strdup("no node accepts children");
 }
 
 char *rollouts_unsettled(const struct state *state)
 {
-    for (size_t i = 0; i < REPLICAS; i++) {
-        const struct step *step = state_step(state, names[i]);
-        if (step != NULL && step->change->deployment->head->state == DEPLOYMENT(RUNNING))
-            return g_strdup_printf("%s is still running", step->change->deployment->head->id);
-        if (step == NULL && surge_replica_of(state, names[i]) != NULL)
-            return g_strdup_printf("the surge replica of %s is left", names[i]);
+    if (rollouts.until == 0) return NULL;
+    if (!workload_is_idle()) return g_strdup("a request has no response yet");
+    struct search search = {.state = state};
+    state_each_active_deployment(state, find_running, &search.why);
+    if (search.why == NULL) state_each_child(state, NULL, find_surge_replica, &search);
+    return search.why != NULL ? search.why : nodes_unsettled(state);
+}
+
+/* Any whose program exists, whether or not it has ever run; 0 if there is none. */
+static uint64_t draw_good_revision(const struct service_record *service)
+{
+    struct generation newest = service_generation(service);
+    g_autoptr(GArray) list = history_list(&newest);
+    unsigned first = draw(list->len);
+    for (guint i = 0; i < list->len; i++) {
+        const struct generation *at =
+            &g_array_index(list, struct generation, (first + i) % list->len);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(at->spec);
+        if (strcmp(spec->command[0], "/bin/work") == 0) return at->number;
     }
-    return NULL;
+    return 0;
+}
+
+static void on_last_rollback(void *data, enum fault_code fault)
+{
+    (void)data;
+    if (fault != FAULT_NONE)
+        world_fail("a rollback to a good revision was refused: %s", fault_code_name(fault));
+}
+
+static bool roll_back(const struct service_record *service, void *any)
+{
+    uint64_t revision = draw_good_revision(service);
+    if (revision == 0) return true;
+    workload_submit(service_command(service->name, SERVICE_REQUEST(ROLLBACK), revision, NULL),
+                    on_last_rollback, NULL);
+    *(bool *)any = true;
+    return true;
+}
+
+bool rollouts_roll_back_all(const struct state *state)
+{
+    bool any = false;
+    rollout_checks_expect_success(state_revision(state));
+    state_each_service(state, NULL, roll_back, &any);
+    return any;
 }

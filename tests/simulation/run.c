@@ -6,6 +6,7 @@
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
 #include <string.h>
@@ -242,6 +243,8 @@ struct run_result run_seed(const struct run_options *options)
         stop_faults();
         settle(&setting);
     }
+    if (world_failure() == NULL && rollouts_roll_back_all(server_state(servers_leader())))
+        settle(&setting);
     result.simulated = world_now();
     result.events = world_events();
     result.digest = trace_digest();

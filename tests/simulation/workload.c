@@ -19,6 +19,7 @@
 static struct {
     struct workload_options options;
     unsigned next_job;
+    unsigned open; /* submissions that are still being tried */
 } workload;
 
 /* One command, repeated until its outcome is known. */
@@ -75,7 +76,10 @@ static void try_again(void *data)
 static void try_later(struct submission *submission)
 {
     submission->try_number++;
-    if (submission->tries_left == 0) return;
+    if (submission->tries_left == 0) {
+        workload.open--;
+        return;
+    }
     world_in(PAUSE + random_below(RANDOM_WORKLOAD, PAUSE), NULL, try_again, attempt_free,
              attempt_new(submission));
 }
@@ -83,6 +87,7 @@ static void try_later(struct submission *submission)
 static void conclude(struct submission *submission, const struct response *response)
 {
     submission->known = true;
+    workload.open--;
     trace("operator: %s -> %s at %" G_GUINT64_FORMAT, submission->text,
           response->fault == FAULT_NONE ? "done" : fault_code_name(response->fault),
           response->revision);
@@ -161,12 +166,9 @@ static char *describe(const Brood__Command *command)
                                command->put_cluster->lease_ms +
                                    command->put_cluster->max_outage_ms +
                                    command->put_cluster->maintenance_ms);
-    case BROOD__COMMAND__KIND_APPLY_MANIFEST: return g_strdup(command->idempotency_key);
+    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
-        return g_strdup_printf("%s d-%" G_GUINT64_FORMAT,
-                               json_enum_name(&brood__deployment_request__kind__descriptor,
-                                              command->deployment_request->kind),
-                               command->deployment_request->deployment);
+    case BROOD__COMMAND__KIND_SERVICE_REQUEST: return g_strdup(command->idempotency_key);
     default:
         return g_strdup_printf(
             "%s %s",
@@ -185,6 +187,7 @@ static void submit(Brood__Command *command, unsigned tries,
     submission->text = describe(command);
     submission->on_result = on_result;
     submission->data = data;
+    workload.open++;
     try_submission(submission);
     submission_unref(submission);
 }
@@ -193,6 +196,11 @@ void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum
                      void *data)
 {
     submit(command, TRIES_MAX, on_result, data);
+}
+
+bool workload_is_idle(void)
+{
+    return workload.open == 0;
 }
 
 /* ---- commands */
@@ -423,6 +431,7 @@ void workload_open(const struct workload_options *options)
 {
     memset(&workload, 0, sizeof workload);
     workload.options = *options;
+    rollouts_open();
 }
 
 void workload_begin(void)

@@ -22,6 +22,8 @@ void workload_begin(void);
 /* For scenarios: sends one command to a server until its outcome is known. `told` may be NULL. */
 void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum fault_code fault),
                      void *data);
+/* Has every command had its outcome, or been given up? */
+bool workload_is_idle(void);
 /* `put NAME json…`: see workload.c. */
 Brood__Command *workload_put(const char *name, const char *spec_json, bool create_only);
 Brood__Command *workload_supervisor(const char *name, const char *spec_json);

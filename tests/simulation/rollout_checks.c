@@ -1,0 +1,522 @@
+#include "tests/simulation/rollout_checks.h"
+#include "base/message.h"
+#include "model/json/json.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "tests/simulation/coverage.h"
+#include "tests/simulation/world.h"
+#include <inttypes.h>
+#include <string.h>
+
+#define NO_LIMIT UINT32_MAX
+
+static const char *const services[] = {SERVICE_COUNTED, SERVICE_PER_NODE};
+
+static struct {
+    GPtrArray *serving;   /* references to the replicas that may have served before the entry */
+    GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
+    GHashTable *releases; /* "service/create_index/revision" → its release */
+    GHashTable *targets;  /* deployment's id → the release that was requested, if that is known */
+    GHashTable *stranded; /* the ids of deployments in which a replica could not run anywhere */
+    uint64_t calm_index;  /* later deployments must succeed */
+} checks;
+
+void rollout_checks_open(void)
+{
+    checks.serving = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    checks.releases = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    checks.stranded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    checks.calm_index = UINT64_MAX;
+}
+
+void rollout_checks_close(void)
+{
+    g_ptr_array_unref(checks.serving);
+    g_hash_table_unref(checks.ready);
+    g_hash_table_unref(checks.releases);
+    g_hash_table_unref(checks.targets);
+    g_hash_table_unref(checks.stranded);
+}
+
+void rollout_checks_expect_success(uint64_t revision)
+{
+    checks.calm_index = revision;
+}
+
+/* ---- replicas */
+
+static bool collect_replica(const struct child_record *replica, void *replicas)
+{
+    if (!replica->rare->surge && !replica->removing) g_ptr_array_add(replicas, (void *)replica);
+    return true;
+}
+
+/* Without surge replicas and those that are being removed. The array borrows them. */
+static GPtrArray *replicas_of(const struct state *state, const char *service)
+{
+    GPtrArray *replicas = g_ptr_array_new();
+    state_each_replica(state, service, NULL, collect_replica, replicas);
+    return replicas;
+}
+
+/* One that is asked for its state is about to stop. */
+static bool serves(const struct child_record *child)
+{
+    return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
+           child->rare->handoff_index == 0;
+}
+
+static bool is_on_lost_node(const struct state *state, const struct child_record *child)
+{
+    return child->node != NULL && node_is_gone(state_node(state, child->node));
+}
+
+static bool is_stranded(const struct state *state, const struct child_record *child)
+{
+    return child != NULL && (child->no_node_fits || is_on_lost_node(state, child));
+}
+
+/* Did it run when it was last reported, on a node that may be silent but is not going away? */
+static bool has_process(const struct state *state, const struct child_record *child)
+{
+    return child->node != NULL && child->reported_state == BROOD__CHILD_STATE__RUNNING &&
+           !is_on_lost_node(state, child) && !state_node(state, child->node)->leaving;
+}
+
+static bool is_told_to_stop(const struct child_record *child)
+{
+    return child->want_down || child->rare->handoff_index != 0;
+}
+
+static bool is_beyond_count(const struct service_record *service, const struct child_record *child)
+{
+    return service->count != COUNT_PER_NODE &&
+           replica_index(service->name, child->name) >= service->count;
+}
+
+static unsigned release_of(const struct spec *spec)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    return (unsigned)g_ascii_strtoull(message->command[1], NULL, 10);
+}
+
+static bool is_same_spec(const struct spec *a, const struct spec *b)
+{
+    return a->size == b->size && memcmp(a->packed, b->packed, a->size) == 0;
+}
+
+void rollout_checks_before(const struct state *state)
+{
+    g_ptr_array_set_size(checks.serving, 0);
+    for (size_t i = 0; state_service_count(state) > 0 && i < G_N_ELEMENTS(services); i++) {
+        g_autoptr(GPtrArray) replicas = replicas_of(state, services[i]);
+        for (guint j = 0; j < replicas->len; j++)
+            if (has_process(state, replicas->pdata[j]) && !is_told_to_stop(replicas->pdata[j]))
+                g_ptr_array_add(checks.serving, child_ref(replicas->pdata[j]));
+    }
+}
+
+/* ---- the availability budget */
+
+/* A voluntary stop that the entry has decided. */
+struct stop {
+    const struct child_record *child;
+    const struct service_record *service;
+    const struct step *step; /* NULL: it is a move */
+    uint32_t limit;
+    bool may_be_move; /* and the step has only followed, because the replica was stopping */
+};
+
+struct step_search {
+    const struct state *state;
+    const char *name;
+    const struct step *found;
+};
+
+/* The deployment may have ended in the same entry, so state_step does not do. */
+static bool find_step(const struct deployment *deployment, void *data)
+{
+    struct step_search *search = data;
+    if (deployment->head->modify_index != state_revision(search->state)) return true;
+    for (size_t i = 0; i < deployment->step_count; i++)
+        if (strcmp(deployment->steps[i].name, search->name) == 0)
+            search->found = &deployment->steps[i];
+    return search->found == NULL;
+}
+
+static const struct step *step_of(const struct state *state, const char *name)
+{
+    struct step_search search = {state, name, state_step(state, name)};
+    if (search.found == NULL) state_each_deployment(state, UINT64_MAX, find_step, &search);
+    return search.found;
+}
+
+static uint32_t limit_of_service(const struct service_record *service)
+{
+    return service->update != NULL ? service->update->max_parallel : 1;
+}
+
+static uint32_t limit_of_step(const struct step *step)
+{
+    const struct deployment *deployment = step->change->deployment;
+    if (step->change->target == NULL) return NO_LIMIT; /* the whole service is removed */
+    if (!deployment->gradual && step->action == STEP_ACTION(DELETE)) return 1;
+    uint32_t limit = deployment->head->update->max_parallel;
+    return limit > 0 ? limit : NO_LIMIT;
+}
+
+/* Only a forced drain or one with a deadline may, and it must say so. */
+static bool overrides_budget(const struct state *state, const Brood__Command *command,
+                             const char *node)
+{
+    if (command->kind_case != BROOD__COMMAND__KIND_NODE_CHANGE ||
+        (!command->node_change->force && state_node(state, node)->drain_until_ms == 0))
+        return false;
+    const struct events *events = state_events(state);
+    for (uint64_t at = events_end_position(events); at > events_first_position(events); at--) {
+        const struct event *event = events_at(events, at - 1);
+        if (event->index < state_revision(state)) break;
+        if (strcmp(event->type, "budget_overridden") == 0) return strcmp(event->name, node) == 0;
+    }
+    return false;
+}
+
+static bool may_move(const Brood__Command *command, const struct child_record *child)
+{
+    if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE &&
+        command->node_change->kind == BROOD__NODE_CHANGE__KIND__DRAIN)
+        return child->rare->move_waits || strcmp(command->node_change->name, child->node) == 0;
+    return child->rare->move_waits || (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST &&
+                                       strcmp(command->child_request->name, child->name) == 0);
+}
+
+/* False if the entry has not stopped the replica `old`, or not voluntarily: it may also have
+ * brought the news that the process has ended, or that its node shuts down. */
+static bool find_stop(const struct state *state, const Brood__Command *command,
+                      const struct child_record *old, struct stop *stop)
+{
+    const struct child_record *child = state_child(state, old->name);
+    const struct service_record *service = state_service(state, old->spec->service);
+    if (child == NULL || service == NULL || child->epoch != old->epoch ||
+        !has_process(state, child) || !is_told_to_stop(child) || child->rare->given_up != NULL)
+        return false;
+    /* A replica of a per-node service leaves with its node. */
+    if (child->removing && child->rare->pinned_node != NULL &&
+        state_node(state, child->node)->draining)
+        return false;
+    const struct step *step = step_of(state, child->name);
+    bool is_restarted = step != NULL && step->action == STEP_ACTION(RESTART) &&
+                        step->since_index == state_revision(state);
+    if (!child->removing && child->generation == old->generation && !is_restarted) step = NULL;
+    *stop = (struct stop){child, service, step, .limit = step != NULL ? limit_of_step(step) : 0,
+                          .may_be_move = step == NULL || may_move(command, old)};
+    if (overrides_budget(state, command, child->node)) stop->limit = NO_LIMIT;
+    else if (stop->may_be_move) stop->limit = MAX(stop->limit, limit_of_service(service));
+    return true;
+}
+
+/* Of the same entry, but possibly decided later: a new replica, a stop with a higher limit, or the
+ * stop of a replica within the count after that of one beyond it. */
+static bool may_follow(const struct state *state, const GArray *stops, const struct stop *stop,
+                       const struct child_record *peer)
+{
+    for (guint i = 0; i < stops->len; i++) {
+        const struct stop *other = &g_array_index(stops, struct stop, i);
+        if (other->child != peer) continue;
+        return other->limit > stop->limit || (is_beyond_count(stop->service, stop->child) &&
+                                              !is_beyond_count(stop->service, peer));
+    }
+    return peer->create_index == state_revision(state);
+}
+
+/* The other replicas that the service should have. */
+struct peers {
+    unsigned serving, missing;
+    unsigned stranded; /* a deployment does not wait for these, because they cannot run anywhere */
+};
+
+static struct peers count_peers(const struct state *state, const GArray *stops,
+                                const struct stop *stop)
+{
+    struct peers peers = {0};
+    g_autoptr(GPtrArray) replicas = replicas_of(state, stop->service->name);
+    for (guint i = 0; i < replicas->len; i++) {
+        const struct child_record *peer = replicas->pdata[i];
+        if (peer == stop->child) continue;
+        const struct step *its = stop->step != NULL ? step_of(state, peer->name) : NULL;
+        bool is_accepted = its != NULL && its->state == STEP(FAILED); /* on_failure: continue */
+        g_autofree char *surge = g_strconcat(peer->name, SURGE_SUFFIX, NULL);
+        peers.serving += serves(state_child(state, surge));
+        if (serves(peer) || may_follow(state, stops, stop, peer)) peers.serving++;
+        else if (is_beyond_count(stop->service, peer) || is_accepted) continue;
+        else if (stop->step != NULL && is_stranded(state, peer)) peers.stranded++;
+        else peers.missing++;
+    }
+    return peers;
+}
+
+static bool has_stand_in(const struct state *state, const struct child_record *child)
+{
+    g_autofree char *surge = g_strconcat(child->name, SURGE_SUFFIX, NULL);
+    return serves(state_child(state, surge));
+}
+
+static void count_stop(const struct stop *stop)
+{
+    static const enum covered by_kind[] = {[DEPLOYMENT_KIND(APPLY)] = COVERED_REPLACED,
+                                           [DEPLOYMENT_KIND(ROLLBACK)] = COVERED_STOP_FOR_ROLLBACK,
+                                           [DEPLOYMENT_KIND(SCALE)] = COVERED_STOP_FOR_COUNT,
+                                           [DEPLOYMENT_KIND(RESTART)] = COVERED_STOP_FOR_RESTART,
+                                           [DEPLOYMENT_KIND(SECRETS)] = COVERED_STOP_FOR_SECRETS};
+    coverage_count(stop->limit == NO_LIMIT ? COVERED_STOP_WITHOUT_BUDGET
+                   : stop->step == NULL    ? COVERED_STOP_FOR_MOVE
+                   : stop->child->removing ? COVERED_STOP_FOR_COUNT
+                                           : by_kind[stop->step->change->deployment->head->kind]);
+    if (stop->child->rare->pinned_node != NULL) coverage_count(COVERED_STOP_PER_NODE);
+}
+
+/* Faults may take any number of replicas out of service, but a voluntary stop takes no more. */
+static void check_stop(const struct state *state, const GArray *stops, const struct stop *stop)
+{
+    const struct child_record *child = stop->child;
+    const struct change *change = stop->step != NULL ? stop->step->change : NULL;
+    const char *who = change != NULL ? change->deployment->head->id : "a move";
+    count_stop(stop);
+    if (stop->limit == NO_LIMIT) return;
+    struct peers peers = count_peers(state, stops, stop);
+    bool is_surplus = is_beyond_count(stop->service, child);
+    if (peers.missing + !is_surplus > stop->limit)
+        world_fail("the budget is exceeded: %s stops %s while %u others are missing, with a limit "
+                   "of %u",
+                   who, child->name, peers.missing, stop->limit);
+    /* A rollback may stop the last one, which serves the release that is to go. */
+    bool returns = change != NULL && deployment_is_rollback(change->deployment);
+    bool is_needed = (peers.stranded > 0 && !returns) || (is_surplus && peers.missing > 0);
+    if (is_needed && peers.serving == 0 && !has_stand_in(state, child))
+        world_fail("%s stops %s, the last replica that serves", who, child->name);
+    if (peers.stranded > 0) coverage_count(COVERED_STOP_BESIDE_STRANDED);
+    if (stop->may_be_move || change->rule == NULL || !change->rule->start_first || child->removing)
+        return;
+    coverage_count(COVERED_SURGE_SERVED);
+    if (!has_stand_in(state, child))
+        world_fail("%s stops %s, and nothing stands in", who, child->name);
+}
+
+static void check_stops(const struct state *state, const Brood__Command *command)
+{
+    g_autoptr(GArray) stops = g_array_new(FALSE, FALSE, sizeof(struct stop));
+    struct stop stop;
+    for (guint i = 0; i < checks.serving->len; i++)
+        if (find_stop(state, command, checks.serving->pdata[i], &stop))
+            g_array_append_val(stops, stop);
+    for (guint i = 0; i < stops->len; i++)
+        check_stop(state, stops, &g_array_index(stops, struct stop, i));
+}
+
+/* ---- what was requested */
+
+static char *revision_key(const struct service_record *service, uint64_t revision)
+{
+    return g_strdup_printf("%s/%" PRIu64 "/%" PRIu64, service->name, service->create_index,
+                           revision);
+}
+
+/* 0 if it is not known. */
+static unsigned requested_release(const struct state *state, const Brood__Command *command)
+{
+    if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
+        return (unsigned)g_ascii_strtoull(command->apply_manifest->release->message, NULL, 10);
+    if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
+        const Brood__ServiceRequest *request = command->service_request;
+        g_autofree char *key = revision_key(state_service(state, request->name), request->revision);
+        return GPOINTER_TO_UINT(g_hash_table_lookup(checks.releases, key));
+    }
+    return 0;
+}
+
+/* The budget check takes a deployment's limit from its policy, so that must be the requested one.
+ */
+static void check_policy(const struct state *state, const Brood__Deployment *head,
+                         const Brood__Command *command)
+{
+    uint32_t limit;
+    if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
+        const Brood__UpdatePolicy *update = command->apply_manifest->release->update;
+        limit = update != NULL ? update->max_parallel : 0;
+    } else if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
+        const Brood__ServiceRequest *request = command->service_request;
+        const struct service_record *service = state_service(state, request->name);
+        bool is_at_once = head->kind == DEPLOYMENT_KIND(ROLLBACK) && service->update == NULL;
+        limit = request->pace != NULL ? request->pace->max_parallel
+                : is_at_once          ? 0
+                                      : limit_of_service(service);
+    } else {
+        return;
+    }
+    if (head->update->max_parallel != limit)
+        world_fail("%s has max_parallel %u instead of %u", head->id, head->update->max_parallel,
+                   limit);
+}
+
+/* ---- deployments */
+
+static moment ready_for(const struct child_record *child)
+{
+    moment now = world_now();
+    g_autofree char *key = g_strdup_printf("%s/%" PRIu64, child->name, child_fencing_token(child));
+    const moment *since = g_hash_table_lookup(checks.ready, key);
+    if (since != NULL) return now - *since;
+    g_hash_table_insert(checks.ready, g_steal_pointer(&key), g_memdup2(&now, sizeof now));
+    return 0;
+}
+
+static void check_step(const struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    moment stable = (moment)step->change->deployment->head->update->stable_ms * MILLISECOND;
+    bool passes = step->state == STEP(DONE) && step->since_index == state_revision(state);
+    if (passes && step->action != STEP_ACTION(DELETE) &&
+        (!has_process(state, child) || ready_for(child) < stable * 95 / 100))
+        world_fail("%s has passed before it was ready for stable_ms", step->name);
+}
+
+/* Until they are promoted, a release replaces the processes of no more replicas than `canary`.
+ * One that is stranded gets the release too, but another one takes its place as a canary. */
+static void check_canaries(const struct state *state, const struct change *change)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    unsigned replaced = 0;
+    if (head->kind != DEPLOYMENT_KIND(APPLY) || head->update->canary == 0 || head->promoted ||
+        head->rolling_back || !deployment_is_active(change->deployment))
+        return;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = &change->deployment->steps[change->first_step + i];
+        replaced += step->action == STEP_ACTION(UPDATE) && step->state == STEP(DONE);
+        if (step->state == STEP(STARTING) && is_stranded(state, state_child(state, step->name)))
+            g_hash_table_add(checks.stranded, g_strdup(head->id));
+    }
+    if (replaced > head->update->canary && !g_hash_table_contains(checks.stranded, head->id))
+        world_fail("%s has replaced %u replicas of %s without a promotion", head->id, replaced,
+                   change->name);
+}
+
+static void check_replica(const Brood__Deployment *head, const struct service_record *service,
+                          const struct child_record *replica)
+{
+    if (is_beyond_count(service, replica))
+        world_fail("%s has ended well, and %s is beyond the count", head->id, replica->name);
+    if (head->kind == DEPLOYMENT_KIND(SCALE)) return; /* it leaves the revisions as they are */
+    if (head->kind == DEPLOYMENT_KIND(RESTART)) {
+        if (replica->epoch < head->create_index)
+            world_fail("%s has ended well, and %s was not restarted", head->id, replica->name);
+    } else if (!is_same_spec(replica->spec, service->spec) ||
+               (replica->node != NULL && replica->assigned_generation != replica->generation)) {
+        world_fail("%s has ended well, and %s is not on its target", head->id, replica->name);
+    }
+}
+
+/* `release` is 0 if it is not known. */
+static void check_target(const struct state *state, const Brood__Deployment *head,
+                         const struct change *change, unsigned release)
+{
+    const struct service_record *service = state_service(state, change->name);
+    g_autoptr(GPtrArray) replicas = replicas_of(state, change->name);
+    if (change->target == NULL || service == NULL) {
+        if (change->target != NULL || service != NULL || replicas->len > 0)
+            world_fail("%s has ended well, and %s is neither there nor gone", head->id,
+                       change->name);
+        return;
+    }
+    if (!is_same_spec(service->spec, change->target) ||
+        (release != 0 && release_of(service->spec) != release))
+        world_fail("%s has ended well, and %s has the release %u", head->id, service->name,
+                   release_of(service->spec));
+    if (service->count != COUNT_PER_NODE && replicas->len != (guint)service->count)
+        world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
+                   service->name, replicas->len, service->count);
+    for (guint i = 0; i < replicas->len; i++)
+        check_replica(head, service, replicas->pdata[i]);
+}
+
+static void check_end(const struct state *state, const struct deployment *deployment)
+{
+    const Brood__Deployment *head = deployment->head;
+    bool succeeded = head->state == DEPLOYMENT(SUCCEEDED);
+    if (head->create_index > checks.calm_index) {
+        coverage_count(COVERED_LAST_ROLLBACK);
+        if (!succeeded) world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
+    }
+    /* One that has ended earlier is only marked when a later deployment takes it back. */
+    bool has_returned =
+        head->state == DEPLOYMENT(ROLLED_BACK) && !g_str_has_suffix(head->reason, "taken it back");
+    if (!succeeded && !has_returned) return;
+    coverage_count(succeeded ? COVERED_ROLLED_OUT : COVERED_ROLLED_BACK);
+    if (succeeded && head->promoted) coverage_count(COVERED_PROMOTED);
+    if (succeeded && head->rollback_of != NULL) coverage_count(COVERED_ENDED_TAKEN_BACK);
+    unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, head->id));
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        check_target(state, head, change,
+                     succeeded                ? requested
+                     : change->before != NULL ? release_of(change->before)
+                                              : 0);
+    }
+}
+
+struct entry {
+    const struct state *state;
+    const Brood__Command *command;
+};
+
+static bool check_deployment(const struct deployment *deployment, void *data)
+{
+    const struct entry *entry = data;
+    const struct state *state = entry->state;
+    const Brood__Deployment *head = deployment->head;
+    if (head->modify_index != state_revision(state)) return true;
+    trace("%s: %s%s %s", head->id,
+          json_enum_name(&brood__deployment__state__descriptor, (int)head->state),
+          head->rolling_back ? " backwards" : "", head->reason);
+    if (head->create_index == state_revision(state)) {
+        check_policy(state, head, entry->command);
+        g_hash_table_insert(checks.targets, g_strdup(head->id),
+                            GUINT_TO_POINTER(requested_release(state, entry->command)));
+    }
+    if (deployment->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);
+    if (head->superseded_by != NULL) coverage_count(COVERED_SUPERSEDED);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        check_step(state, &deployment->steps[i]);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        check_canaries(state, &deployment->changes[i]);
+    if (!deployment_is_active(deployment) || head->state == DEPLOYMENT(PAUSED))
+        check_end(state, deployment);
+    return true;
+}
+
+static bool observe_replica(const struct child_record *replica, void *state)
+{
+    if (replica->modify_index != state_revision(state)) return true;
+    trace("%s: generation %" PRIu64 " %s on %s %s", replica->name, replica->generation,
+          json_enum_name(&brood__child_state__descriptor, (int)replica->state),
+          replica->node != NULL ? replica->node : "no node", replica->reason);
+    if (replica->reported_state == BROOD__CHILD_STATE__RUNNING) ready_for(replica);
+    if (replica->rare->move_waits) coverage_count(COVERED_MOVE_WAITED);
+    return true;
+}
+
+static bool observe_service(const struct service_record *service, void *state)
+{
+    if (service->modify_index == state_revision(state))
+        g_hash_table_insert(checks.releases, revision_key(service, service->revision),
+                            GUINT_TO_POINTER(release_of(service->spec)));
+    state_each_replica(state, service->name, NULL, observe_replica, state);
+    return true;
+}
+
+void rollout_checks_applied(const struct state *state, const Brood__Command *command)
+{
+    state_each_service(state, NULL, observe_service, (void *)state);
+    state_each_deployment(state, UINT64_MAX, check_deployment, &(struct entry){state, command});
+    check_stops(state, command);
+}
