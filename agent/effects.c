@@ -124,9 +124,11 @@ static bool send_start(struct agent *agent, const struct supervisor_effect *effe
     if (!launch_prepare(agent->launch, assignment, status, account, &order, failure)) return false;
     if (status->runner != NULL) runner_order_of_child(&order, assignment->spec, agent->weak);
     bool started = warden_link_start(agent->link, &order, &error);
-    if (!started)
+    if (!started) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%s",
                                     error->message);
+        failure->postponed = error_is(error, ERROR_DISCONNECTED); /* until there is a new warden */
+    }
     launch_order_clear(&order);
     return started;
 }
@@ -325,6 +327,12 @@ static bool cancel_start(struct agent *agent, const struct supervisor_effect *ef
 
 /* ---------------------------------------------------------------- carrying out */
 
+static void postpone_leave_limit(struct agent *agent, uint64_t wait_ms)
+{
+    uint64_t end_ms = clock_boot_ms() + wait_ms + LEAVE_SLACK_MS;
+    if (end_ms > agent->leave_limit.due_ms) deadline_set(&agent->leave_limit, end_ms);
+}
+
 /* An agent that is leaving waits for this stop, and for hooks.after_stop. */
 static void await_stop(struct agent *agent, const struct supervisor_effect *effect)
 {
@@ -334,8 +342,19 @@ static void await_stop(struct agent *agent, const struct supervisor_effect *effe
     if (limit_ms < 0) limit_ms = agent->options->stop_within_ms;
     else if (limit_ms > 0 && assignment != NULL && spec_needs_runner(assignment->spec))
         limit_ms += runner_cleanup_ms(assignment->spec);
-    uint64_t end_ms = clock_boot_ms() + (uint64_t)limit_ms + LEAVE_SLACK_MS;
-    if (end_ms > agent->leave_limit.due_ms) deadline_set(&agent->leave_limit, end_ms);
+    postpone_leave_limit(agent, (uint64_t)limit_ms);
+}
+
+/* The supervisor keeps the time. During a leave, neither we nor the warden may give up before. */
+static void carry_out_delay(struct agent *agent, const struct supervisor_effect *effect)
+{
+    g_autoptr(GError) error = NULL;
+    g_message("stop delayed name=%s epoch=%" PRIu64 " ms=%u", effect->name, effect->epoch,
+              effect->delay_ms);
+    if (!agent->stops_all) return;
+    postpone_leave_limit(agent, effect->delay_ms);
+    if (!warden_link_delay_leave(agent->link, effect->delay_ms, &error))
+        g_warning("delay name=%s: %s", effect->name, error->message);
 }
 
 static void carry_out_stop(struct agent *agent, const struct supervisor_effect *effect)
@@ -524,6 +543,7 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     switch (effect->kind) {
     case EFFECT_START: carry_out_start(agent, effect); break;
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
+    case EFFECT_DELAY: carry_out_delay(agent, effect); break;
     case EFFECT_EXTEND: carry_out_extend(agent, effect); break;
     case EFFECT_SIGNAL: carry_out_signal(agent, effect); break;
     case EFFECT_RUNNER_REQUEST: carry_out_runner_request(agent, effect); break;

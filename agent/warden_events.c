@@ -182,6 +182,7 @@ static struct child_exit exit_of(const struct warden_exited *message)
         .known = true,
         .started = true,
         .fenced = message->fenced != 0,
+        .stopped = message->stopped != 0,
         .code = message->code,
         .signal = message->signal,
         .oom = (enum warden_oom)message->oom,

@@ -68,6 +68,8 @@ bool warden_link_lease(struct warden_link *link, const struct warden_lease *leas
  */
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
                         GError **error);
+/* During a leave: the last stop is sent in `delay_ms`, so the warden must not step in before. */
+bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms, GError **error);
 bool warden_link_shutdown(struct warden_link *link, GError **error);
 /* The agent has opened all that it needs. */
 bool warden_link_serving(struct warden_link *link, GError **error);

@@ -139,7 +139,7 @@ pid_t dev_process_start(char *const *arguments, const char *log, GError **error)
 {
     pid_t pid = -1, parent = getpid();
     int input = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    int output = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    int output = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (input >= 0 && output >= 0) {
         pid = fork_blocked();
         if (pid == 0) become(arguments, input, output, parent);

@@ -3030,6 +3030,7 @@ components:
         success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
         shutdown_ms: {"type": "integer", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "default": 5000}
         stop_signal: {"type": "string", "default": "SIGTERM"}
+        stop_delay_ms: {"type": "integer", "description": "How long a ready child keeps running after it has left discovery, before its stop hooks and stop_signal. Not after a failed check or at the end of the lease; a drain’s deadline shortens it", "minimum": 0, "default": 0}
         backoff: {"type": "object", "properties": {"initial_ms": {"type": "integer"}, "factor": {"type": "number"}, "max_ms": {"type": "integer"}, "jitter": {"type": "number"}, "reset_after_ms": {"type": "integer"}}}
         restart_limit: {"type": "object", "description": "The child moves to another node after more restarts than this within the window", "properties": {"max": {"type": "integer"}, "within_ms": {"type": "integer"}}}
         ready: {"type": "object", "description": "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies", "properties": {"type": {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}, "timeout_ms": {"type": "integer", "default": 30000}, "stable_ms": {"type": "integer", "default": 0}, "port": {"description": "A label from ports, or a port number. The listening process must belong to the child", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer"}]}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "host": {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}}}
@@ -3074,7 +3075,7 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "hook", null]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
         move_waits: {"type": "boolean", "description": "The replica is to move once the availability budget of its service allows it"}
@@ -3207,12 +3208,13 @@ components:
               penalty: {"type": "integer", "description": "Points for the child’s recent failures on this node, halved every two minutes. More points make placement here less likely"}
     Artifact:
       type: object
-      description: "A file that the node fetches before it starts the child: either url and sha256, or blob"
+      description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text"
       example: {"url": "https://example.com/shop.tar.gz", "sha256": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b", "unpack": true}
       properties:
         url: {"type": "string", "nullable": true, "description": "http or https, without a password"}
         blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
+        text: {"type": "string", "nullable": true, "description": "The content of the file, at most 65536 bytes; needs to"}
         unpack: {"type": "boolean", "default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
         to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the folder to unpack into"}
     BlobRecord:
@@ -3751,6 +3753,7 @@ components:
         want: {"type": "string", "enum": ["up", "down"]}
         index: {"type": "integer"}
         stop_within_ms: {"type": "integer", "nullable": true}
+        ends: {"type": "integer", "nullable": true}
         restarts: {"type": "integer"}
         signal: {"type": "string", "nullable": true}
         signal_index: {"type": "integer", "nullable": true}

@@ -109,6 +109,7 @@
 #define LIMIT_OUTPUT_WAIT_MS 2000
 
 #define LIMIT_ARTIFACTS 16                       /* of a child */
+#define LIMIT_ARTIFACT_TEXT_BYTES (64u * 1024)   /* it is part of the spec, and so of the log */
 #define LIMIT_URL_BYTES 4096                     /* a presigned one is long */
 #define LIMIT_ARTIFACT_BYTES (UINT64_C(4) << 30) /* a download, or a blob */
 #define LIMIT_FETCH_MS 1800000 /* one download with all its attempts; or the unpacking */

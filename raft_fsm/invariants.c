@@ -89,7 +89,7 @@ static bool audit_child(const struct child_record *child, void *data)
     } else if (child->spec->service != NULL && !child->removing &&
                state_service_of(state, child) == NULL) {
         audit->broken = "a replica belongs to a service that is not there";
-    } else if (child->ordered != supervisor_is_ordered(supervisor->record)) {
+    } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
         audit->broken = "a child does not know its supervisor's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
         audit->broken = "a child has a turn but no siblings restart";

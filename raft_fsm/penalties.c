@@ -78,8 +78,9 @@ static void penalties_add(GPtrArray *penalties, const char *child, uint64_t at_m
 void penalties_note(struct state *state, const struct child_record *child,
                     const struct child_record *next, const Brood__ChildStatus *status)
 {
-    if (status == NULL || child->want_down ||
-        status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
+    if (status == NULL || child->want_down || child->rare->surge ||
+        status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
+        status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
         return;
     }
     bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0;

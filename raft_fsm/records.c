@@ -532,6 +532,12 @@ bool supervisor_is_ordered(const struct supervisor_record *supervisor)
     return supervisor->spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
 }
 
+bool child_is_ordered_by(const struct child_record *child,
+                         const struct supervisor_record *supervisor)
+{
+    return supervisor_is_ordered(supervisor) && !child->rare->surge;
+}
+
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor)
 {
     struct supervisor_record *mutable = (struct supervisor_record *)supervisor;

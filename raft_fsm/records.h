@@ -46,6 +46,9 @@ struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spe
 struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor);
 /* Whether it restarts siblings together: one_for_all or rest_for_one. */
 bool supervisor_is_ordered(const struct supervisor_record *supervisor);
+/* Does the child take part in that supervisor's sibling restarts? A surge replica never does. */
+bool child_is_ordered_by(const struct child_record *child,
+                         const struct supervisor_record *supervisor);
 
 /* Takes ownership of the message. */
 struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);

@@ -1,5 +1,10 @@
 /* directories.c — makes and removes a child's directories. Root works here in places that the
- * child's user can write to, so every step goes by descriptor. */
+ * child's user can write to, so every step goes by descriptor.
+ *
+ * Children may share a runtime directory, as replicas and surge replicas do, and the last one
+ * removes it. Each path has a byte in LOCK_FILE: a runner holds a read lock on it while it lives,
+ * and needs the write lock for the removal. That also works across the agents of one machine. */
+#include "base/hash.h"
 #include "runner/exec_context.h"
 #include <dirent.h>
 #include <errno.h>
@@ -9,6 +14,7 @@
 
 #define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 #define DEPTH_MAX 64
+#define LOCK_FILE "/run/brood-directories.lock"
 
 static const struct {
     const char *base, *variable;
@@ -70,6 +76,30 @@ static int open_below(const struct exec_context *context, Brood__Directory__Type
     return at;
 }
 
+/* `command` is F_OFD_SETLK or F_OFD_SETLKW. */
+static bool lock_path(int locks, int command, short type, const char *path, size_t size)
+{
+    uint64_t byte = hash_bytes(HASH_INIT, path, size) % INT32_MAX; /* fits any off_t */
+    struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = (off_t)byte, .l_len = 1};
+    return fcntl(locks, command, &lock) == 0;
+}
+
+/* Claims the directory and those above it. Waits for a removal that is under way. The children of
+ * an unprivileged agent share no directories. */
+static bool claim(struct exec_context *context, const Brood__Directory *directory)
+{
+    if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || geteuid() != 0) return true;
+    if (context->directory_locks < 0)
+        context->directory_locks = open(LOCK_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (context->directory_locks < 0) return false;
+    const char *path = directory->path;
+    for (size_t size = 1; size <= strlen(path); size++)
+        if ((path[size] == '/' || path[size] == '\0') &&
+            !lock_path(context->directory_locks, F_OFD_SETLKW, F_RDLCK, path, size))
+            return false;
+    return true;
+}
+
 static bool make_one(const struct exec_context *context, const Brood__Directory *directory)
 {
     const Brood__RunnerOrder *order = context->order;
@@ -84,7 +114,7 @@ static bool make_one(const struct exec_context *context, const Brood__Directory 
     return good;
 }
 
-bool directories_make(const struct exec_context *context, struct start_failure *failure)
+bool directories_make(struct exec_context *context, struct start_failure *failure)
 {
     for (size_t i = 0; i < context->spec->n_directories; i++) {
         const Brood__Directory *directory = context->spec->directories[i];
@@ -93,7 +123,7 @@ bool directories_make(const struct exec_context *context, struct start_failure *
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))
             continue;
-        if (make_one(context, directory)) continue;
+        if (claim(context, directory) && make_one(context, directory)) continue;
         exec_context_fail(failure, "directory '%s' cannot be made", path);
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;
@@ -119,9 +149,15 @@ static bool remove_tree(int parent, const char *name, unsigned depth)
 
 void directories_remove(const struct exec_context *context)
 {
+    int locks = context->directory_locks;
+    /* Unlock first, or two that end together would each leave the directory to the other. */
+    if (locks >= 0) fcntl(locks, F_OFD_SETLK, &(struct flock){.l_type = F_UNLCK});
     for (size_t i = 0; i < context->spec->n_directories; i++) {
         const Brood__Directory *directory = context->spec->directories[i];
         if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || directory->preserve) continue;
+        if (locks >= 0 &&
+            !lock_path(locks, F_OFD_SETLK, F_WRLCK, directory->path, strlen(directory->path)))
+            continue;
         g_autofree char *above = g_path_get_dirname(directory->path);
         g_autofree char *name = g_path_get_basename(directory->path);
         int parent = open_below(context, directory->type, above, false);

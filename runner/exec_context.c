@@ -8,8 +8,11 @@
 
 void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order)
 {
-    *context = (struct exec_context){
-        .order = order, .spec = order->spec, .variables = variables_new(), .outside = {-1, -1}};
+    *context = (struct exec_context){.order = order,
+                                     .spec = order->spec,
+                                     .variables = variables_new(),
+                                     .outside = {-1, -1},
+                                     .directory_locks = -1};
     for (size_t i = 0; i < order->n_variables; i++) {
         g_auto(GStrv) pair = g_strsplit(order->variables[i], "=", 2);
         g_hash_table_replace(context->variables, g_strdup(pair[0]), g_strdup(pair[1]));

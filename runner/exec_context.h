@@ -16,6 +16,7 @@ struct exec_context {
     const Brood__ChildSpec *spec;
     GHashTable *variables; /* name → value; without those of env_files */
     struct view outside;   /* of the sandbox; -1: there is none, or no way back */
+    int directory_locks;   /* its claims on runtime directories; -1: it has none */
     bool is_made;          /* directories and sandbox are there */
 };
 
@@ -33,8 +34,8 @@ char *exec_context_read_file(const char *path, size_t size_max);
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
 /* Sets RUNTIME_DIRECTORY and its kin, unless the spec does. */
 void directories_export(struct exec_context *context);
-bool directories_make(const struct exec_context *context, struct start_failure *failure);
-/* The runtime directories that are not to be preserved. */
+bool directories_make(struct exec_context *context, struct start_failure *failure);
+/* The runtime directories that are not to be preserved, and that no other child uses. */
 void directories_remove(const struct exec_context *context);
 
 /* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */

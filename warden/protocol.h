@@ -70,6 +70,7 @@ enum warden_message_kind {
     WARDEN_START_RUNNER,   /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
                               that the runner has for cleaning up after RUNNER_KILL */
     WARDEN_RUNNER_REQUEST, /* struct warden_runner_request */
+    WARDEN_DELAY_LEAVE,    /* struct warden_delay_leave */
 };
 
 /* A runner (runner/) stands between the warden and a program. Instead of the program's
@@ -151,6 +152,12 @@ struct warden_runner_request {
     struct warden_identity identity;
     uint32_t request; /* RUNNER_READY or RUNNER_RELOAD */
     int32_t value;
+};
+
+/* During a leave: the agent waits this long before it stops a child, and has not hung. */
+struct warden_delay_leave {
+    struct warden_header header;
+    uint32_t delay_ms;
 };
 
 /* The signal goes to the main process first. The others get it when that has ended, or shortly

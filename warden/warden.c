@@ -16,8 +16,9 @@
  * - Children die with it (guardian.c), and a new warden first kills any leftovers (cgroup.c).
  *
  * SIGTERM is a clean leave: the agent stops all children and sends WARDEN_SHUTDOWN. After 15
- * seconds, or if the agent dies, the warden stops the rest itself, each with its own time limit.
- * SIGUSR1 restarts the agent from the program now installed, and touches no child. */
+ * seconds and any delay that the agent has announced, or if the agent dies, the warden stops the
+ * rest itself, each with its own time limit. SIGUSR1 restarts the agent from the program now
+ * installed, and touches no child. */
 #include "base/files/descriptor_table.h"
 #include "base/log/trace.h"
 #include "libbrood/brood.h"
@@ -184,6 +185,10 @@ static void on_message(void *message, size_t size)
     if (kind == WARDEN_SHUTDOWN) {
         warden.agent_agreed = true;
         leave("the agent says so");
+    } else if (kind == WARDEN_DELAY_LEAVE) {
+        const struct warden_delay_leave *delay = message;
+        uint64_t leave_ms = clock_boot_ms() + delay->delay_ms + LEAVE_AGENT_MS;
+        if (leave_ms > warden.leave_ms) warden.leave_ms = leave_ms;
     } else if (kind == WARDEN_SERVING && warden.leaving) {
         signal_agent_to_leave();
     } else if (kind == WARDEN_SERVING) {

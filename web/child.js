@@ -239,7 +239,8 @@ export class ChildDrawer {
       ],
       ...(spec.artifacts ?? [])
           .map((artifact) => ['Artifact',
-                   element('code', {class: 'command'}, artifact.url ?? `blob ${artifact.blob}`)]),
+                   element('code', {class: 'command'}, artifact.url ??
+                       (artifact.blob ? `blob ${artifact.blob}` : `${artifact.to} (inline text)`))]),
       ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
       spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,

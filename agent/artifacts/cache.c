@@ -135,11 +135,13 @@ static void job_free(void *data)
 static enum pool pool_of(const struct job *job)
 {
     if (job->kind != JOB_FETCH) return POOL_DISK;
+    enum pool pool = POOL_DISK;
     for (guint i = 0; i < job->order->artifacts->len; i++) {
         const Brood__Artifact *artifact = job->order->artifacts->pdata[i];
-        if (artifact->blob == NULL) return POOL_URLS;
+        if (artifact->url != NULL) return POOL_URLS;
+        if (artifact->blob != NULL) pool = POOL_BLOBS;
     }
-    return POOL_BLOBS;
+    return pool;
 }
 
 static void job_finish(void *data, bool abandoned);

@@ -4,12 +4,14 @@
 #include "base/error.h"
 #include "base/fail_errno.h"
 #include "base/files/folder.h"
+#include "base/files/small_file.h"
 #include "model/limits.h"
 #include "model/spec/artifact.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -47,6 +49,8 @@ static uint64_t reserve_bytes(const struct install *install)
 static bool fetch(const struct install *install, const Brood__Artifact *artifact, const char *file,
                   GError **error)
 {
+    if (artifact->text != NULL)
+        return small_file_replace(file, artifact->text, strlen(artifact->text), error);
     const struct artifact_order *order = install->order;
     struct download download = {.urls = (char *[]){artifact->url, NULL},
                                 .sum = artifact_sum(artifact),

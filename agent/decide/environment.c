@@ -1,5 +1,6 @@
 #include "agent/decide/environment.h"
 #include "model/auth/secrets.h"
+#include "model/manifest/replica.h"
 #include "warden/protocol.h"
 #include <stdbool.h>
 #include <string.h>
@@ -54,6 +55,17 @@ static void add_port(GPtrArray *variables, const Brood__PortEntry *port)
     add(variables, PREFIX "PORT_%s=%u", label, port->value);
 }
 
+/* A replica is named SERVICE-INDEX or SERVICE-NODE, and its surge replica has a suffix too. */
+static void add_replica(GPtrArray *variables, const Brood__ChildSpec *spec, const char *node)
+{
+    const char *rest = spec->name + MIN(strlen(spec->service) + 1, strlen(spec->name));
+    size_t size = strlen(rest);
+    if (g_str_has_suffix(rest, SURGE_SUFFIX) && strcmp(rest, node) != 0)
+        size -= strlen(SURGE_SUFFIX);
+    add(variables, PREFIX "SERVICE=%s", spec->service);
+    add(variables, PREFIX "REPLICA=%.*s", (int)size, rest);
+}
+
 /* Adds a variable of the spec. BROOD_ names are ignored; a later value replaces an earlier one. */
 static void add_own(GPtrArray *variables, guint given, const Brood__StringEntry *own)
 {
@@ -92,6 +104,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "NODE=%s", facts->node);
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
+    if (spec->service != NULL) add_replica(variables, spec, facts->node);
     if (facts->artifacts != NULL) add(variables, PREFIX "ARTIFACTS=%s", facts->artifacts);
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
     for (size_t i = 0; i < facts->port_count; i++)

@@ -54,7 +54,10 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
                   Brood__ChildStatus__Failure *failure)
 {
     *failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
-    if (!exit->known) return g_strdup("ended while its agent was away");
+    if (!exit->known) {
+        *failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
+        return g_strdup("interrupted by a failure of its node's warden or agent");
+    }
     if (exit->fenced) {
         *failure = BROOD__CHILD_STATUS__FAILURE__FENCED;
         return g_strdup("the node's lease ended");

@@ -14,6 +14,7 @@ struct child_exit {
     bool known;             /* false: no warden saw how it ended */
     bool started;           /* false: its program was never executed */
     bool fenced;            /* killed because the node's lease had ended */
+    bool stopped;           /* the warden stopped it, on request or in a shutdown */
     int code;               /* of exit(); -1 when a signal ended it */
     int signal;             /* that ended it, or 0 */
     enum warden_oom oom;    /* was any of its processes killed for lack of memory? */

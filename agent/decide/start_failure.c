@@ -1,4 +1,5 @@
 #include "agent/decide/start_failure.h"
+#include "model/spec/artifact.h"
 #include <errno.h>
 #include <glib.h>
 #include <inttypes.h>
@@ -86,6 +87,11 @@ static struct start_failure from_limits(const Brood__Limits *limits, const char 
                             text->len > 0 ? text->str + 2 : "none", why);
 }
 
+static bool runs_artifact_as_user(const Brood__ChildSpec *spec)
+{
+    return spec->user != NULL && spec->n_command > 0 && artifacts_hold_path(spec, spec->command[0]);
+}
+
 struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
                                                int error_number)
 {
@@ -94,6 +100,14 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
     struct start_failure failure;
     switch (step) {
     case WARDEN_STEP_EXEC:
+        if (error_number == EACCES && runs_artifact_as_user(spec)) {
+            return start_failure_of(
+                BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
+                "command '%.200s' may not be executed: it is not executable, or "
+                "user '%.64s' cannot enter the agent's data directory or one "
+                "above it",
+                spec->command[0], spec->user);
+        }
         return from_exec(spec->n_command > 0 ? spec->command[0] : "", error_number);
     case WARDEN_STEP_USER:
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
@@ -110,10 +124,12 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
     case WARDEN_STEP_NOTIFY:
         return start_failure_of(other, true, "its notify socket cannot be made: %s", why);
     case WARDEN_STEP_TABLE:
-        return start_failure_of(other, true, "this node cannot run more children");
+        failure = start_failure_of(other, true, "this node cannot run more children");
+        failure.postponed = error_number == ESHUTDOWN;
+        return failure;
     case WARDEN_STEP_LEASE:
         failure = start_failure_of(other, true, "the node's lease is over");
-        failure.lease = true;
+        failure.postponed = true;
         return failure;
     }
     return start_failure_of(other, true, "it could not be started: %s", why);

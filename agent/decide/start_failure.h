@@ -10,9 +10,9 @@
 
 struct start_failure {
     Brood__ChildStatus__Failure class;
-    bool retry;  /* it may succeed later without a change of the spec */
-    bool lease;  /* the lease alone forbade it: not a failure, wait for the next grant */
-    bool unused; /* no request has reached the warden: the incarnation is free again */
+    bool retry;     /* it may succeed later without a change of the spec */
+    bool postponed; /* not a failure: the node has no lease or no warden, or is shutting down */
+    bool unused;    /* no request has reached the warden: the incarnation is free again */
     char reason[START_FAILURE_REASON_SIZE]; /* in plain words */
 };
 

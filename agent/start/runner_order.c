@@ -31,6 +31,7 @@ static void wrap(struct launch_order *order, const Brood__ChildSpec *spec, Brood
     secrets_drop_values(copy);
     Brood__ChildSpec given = *copy;
     given.n_env = 0; /* their values and those of the secrets are among the variables */
+    given.n_artifacts = 0;
     given.cwd = order->directory;
     inner.spec = &given;
     inner.variables = order->variables;

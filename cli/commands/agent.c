@@ -17,6 +17,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define STOP_WITHIN_DEFAULT_MS 600000 /* the most that databases need */
@@ -59,7 +60,8 @@ static const struct cli_option agent_options[] = {
     {"secrets-key-file", 0, OPTION_TEXT(&options.secrets_key_file, "FILE"),
      "Seal the secrets in DIR with this key; not the servers' key"},
     {"stop-within", 0, OPTION_DURATION(&options.stop_within_ms),
-     "Upper limit on each child's shutdown_ms when the agent stops (default: 10m)"},
+     "Upper limit on each child's stop delay and shutdown_ms together when the agent stops "
+     "(default: 10m)"},
     {"artifact-cache-size", 0, OPTION_SIZE(&options.cache_bytes),
      "Above this size, remove the oldest artifacts that no child needs (default: 10GiB)"},
     {"watchdog", 0, OPTION_TEXT(&options.watchdog, "DEVICE"),
@@ -374,6 +376,9 @@ static int run_agent(const struct invocation *call)
     struct tls_watch *tls = NULL;
     if (!open_tls(&tls)) return EXIT_FAILED; /* the warden would start the agent again and again */
     tls_watch_close(tls);
+    /* For the warden and the agent too. Children of other users must reach their artifacts, data
+     * and cgroups; every private file is created with a mode of its own. */
+    umask(022);
     if (g_mkdir_with_parents(options.data_dir, 0711) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", options.data_dir, g_strerror(errno));
     global_options.server = options.servers;

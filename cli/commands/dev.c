@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
@@ -252,7 +253,7 @@ static void dev_add_unit(struct dev *dev, enum dev_kind kind, unsigned number, c
 static bool dev_lock(const char *directory, int *lock)
 {
     g_autofree char *path = g_strconcat(directory, "/dev.lock", NULL);
-    *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (*lock < 0) {
         command_fail(EXIT_FAILED, "open %s: %s", path, g_strerror(errno));
         return false;
@@ -411,7 +412,8 @@ static int run_dev(const struct invocation *call)
     g_autofree char *directory = temporary ? g_dir_make_tmp("brood-dev-XXXXXX", &error)
                                            : g_canonicalize_filename(options.data_dir, NULL);
     if (directory == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    if (g_mkdir_with_parents(directory, 0755) != 0)
+    umask(022); /* children of other users must reach their files below this directory */
+    if ((temporary ? chmod(directory, 0711) : g_mkdir_with_parents(directory, 0755)) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", directory, g_strerror(errno));
     struct dev_settings settings = {.servers = (unsigned)options.servers,
                                     .agents = (unsigned)options.agents,

@@ -143,6 +143,8 @@ const struct cli_option spec_options[] = {
      "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 5s)"},
     {"stop-signal", 0, SPEC(field_text, "stop_signal", "SIGNAL"),
      "Signal that asks the child to stop (default: SIGTERM)"},
+    {"stop-delay", 0, SPEC(field_duration, "stop_delay_ms", "DURATION"),
+     "Time from leaving discovery to the stop signal, for clients to turn away (default: 0)"},
     {"retain", 0, SPEC(field_duration, "retain_ms", "DURATION"),
      "How long a finished child stays listed (default: 1h)"},
     {"memory", 0, SPEC(field_size, "limits.memory_bytes", "SIZE"), "Memory limit"},

@@ -48,6 +48,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     MESSAGE_SET(assignment, restarts, child->restarts);
     if (child->ordered) MESSAGE_SET(assignment, ordered, child->ordered);
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
+    if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
     add_artifacts(assignment, child);
     assignment->has_handoff = assignment->has_handoff_within_ms = child->rare->handoff_index != 0;

@@ -98,7 +98,6 @@ static bool read_start_first(struct reading *reading, size_t position, const str
 {
     const struct manifest_entry *entry = &reading->entries[position];
     const Brood__UpdatePolicy *update = reading->manifest->release->update;
-    const Brood__SupervisorSpec *supervisor = reading->manifest->supervisor_spec;
     const cJSON *item = json_member(entry->object, "start_first");
     if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
         return json_path_refuse_key(path, "start_first", reading->fault,
@@ -109,8 +108,6 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
     g_autofree char *name = entry_longest_name(entry);
     const char *obstacle = surge_obstacle(name, entry->spec);
-    if (supervisor != NULL && supervisor->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE)
-        obstacle = "a crash of the second would restart its siblings";
     if (obstacle != NULL) {
         return json_path_refuse_key(path, "start_first", reading->fault,
                                     "start_first runs a second '%s' beside the first, but %s",

@@ -47,6 +47,11 @@ const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_ports; i++)
         if (spec->ports[i]->value != 0) return "it has a fixed port";
+    for (size_t i = 0; i < spec->n_directories; i++)
+        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__STATE)
+            return "both would write to its state directory";
+    if (spec->process != NULL && spec->process->pid_file != NULL)
+        return "both would write to its pid file";
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";
     if (strlen(name) + strlen(SURGE_SUFFIX) > LIMIT_NAME_SIZE)
         return "its name is too long with '" SURGE_SUFFIX "'";

@@ -45,14 +45,32 @@ static bool check_url(const char *url, const struct json_path *at, struct fault 
                                 "presigned URL, or 'brood push'");
 }
 
+static bool check_text(const Brood__Artifact *artifact, const struct json_path *at,
+                       struct fault *fault)
+{
+    if (artifact->sha256 != NULL)
+        return json_path_refuse_key(at, "sha256", fault, "a 'text' needs no sum: leave it out");
+    if (artifact->unpack)
+        return json_path_refuse_key(at, "unpack", fault, "a 'text' is a file, not an archive");
+    if (artifact->to == NULL)
+        return json_path_refuse_key(at, "to", fault, "a 'text' needs a file name in 'to'");
+    size_t size = strlen(artifact->text);
+    return size <= LIMIT_ARTIFACT_TEXT_BYTES ||
+           json_path_refuse_key(at, "text", fault,
+                                "it has %zu bytes, and %u are allowed: use 'brood push' for a "
+                                "larger file",
+                                size, LIMIT_ARTIFACT_TEXT_BYTES);
+}
+
 static bool check_source(const Brood__Artifact *artifact, const struct json_path *at,
                          struct fault *fault)
 {
     if (!check_sum(artifact->blob, json_path_key(at, "blob"), fault) ||
         !check_sum(artifact->sha256, json_path_key(at, "sha256"), fault))
         return false;
-    if ((artifact->url == NULL) == (artifact->blob == NULL))
-        return json_path_refuse(at, fault, "an artifact has either a 'url' or a 'blob'");
+    if ((artifact->url != NULL) + (artifact->blob != NULL) + (artifact->text != NULL) != 1)
+        return json_path_refuse(at, fault, "an artifact has either a 'url', a 'blob' or a 'text'");
+    if (artifact->text != NULL) return check_text(artifact, at, fault);
     if (artifact->blob != NULL) {
         return artifact->sha256 == NULL || strcmp(artifact->sha256, artifact->blob) == 0 ||
                json_path_refuse_key(at, "sha256", fault,
@@ -146,6 +164,7 @@ char *artifact_target(const Brood__Artifact *artifact)
 
 char *artifact_describe(const Brood__Artifact *artifact)
 {
+    if (artifact->text != NULL) return g_strdup("inline text");
     if (artifact->url == NULL) return g_strdup_printf("blob %.12s", artifact_sum(artifact));
     return g_strndup(artifact->url, MIN(strcspn(artifact->url, "?#"), 160));
 }
@@ -156,8 +175,12 @@ char *artifacts_folder(Brood__Artifact *const *artifacts, size_t count)
     g_autoptr(GString) text = g_string_new(NULL);
     for (size_t i = 0; i < count; i++) {
         g_autofree char *target = artifact_target(artifacts[i]);
-        g_string_append_printf(text, "%s %s %s\n", artifact_sum(artifacts[i]),
-                               artifacts[i]->unpack ? "archive" : "file", target);
+        g_autofree char *sum =
+            artifacts[i]->text != NULL
+                ? g_compute_checksum_for_string(G_CHECKSUM_SHA256, artifacts[i]->text, -1)
+                : g_strdup(artifact_sum(artifacts[i]));
+        g_string_append_printf(text, "%s %s %s\n", sum, artifacts[i]->unpack ? "archive" : "file",
+                               target);
     }
     char *folder = g_compute_checksum_for_string(G_CHECKSUM_SHA256, text->str, -1);
     folder[FOLDER_DIGITS] = '\0';

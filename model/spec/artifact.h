@@ -19,12 +19,12 @@ bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, s
 /* Whether the spec has artifacts, and `path` is ${BROOD_ARTIFACTS} or below it. */
 bool artifacts_hold_path(const Brood__ChildSpec *spec, const char *path);
 
-/* The sum that the file must have; borrowed. */
+/* The sum that the download of a URL or a blob must have; borrowed. */
 const char *artifact_sum(const Brood__Artifact *artifact);
 /* `to`, or else "." for an archive and the last part of the URL's path for a file. For g_free. */
 char *artifact_target(const Brood__Artifact *artifact);
-/* For messages: "blob 3fa2…", or the URL without its query, which may be a signature. For
- * g_free. */
+/* For messages: "blob 3fa2…", "inline text", or the URL without its query, which may be a
+ * signature. For g_free. */
 char *artifact_describe(const Brood__Artifact *artifact);
 /* The name of the folder that holds them all on a node. It follows from the folder's content, not
  * from where that comes from. For g_free; NULL if `count` is 0. */

@@ -384,6 +384,7 @@ static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
 {
     return check_exit_codes(spec, at, fault) &&
            check_time(spec->shutdown_ms, -1, "shutdown_ms", at, fault) &&
+           check_time(spec->stop_delay_ms, 0, "stop_delay_ms", at, fault) &&
            check_signals(spec, at, fault) && check_backoff(spec->backoff, at, fault) &&
            check_restart_limit(spec->restart_limit, at, fault) &&
            (spec->ready == NULL || check_ready(spec, at, fault)) &&
@@ -610,7 +611,7 @@ bool spec_uses_notify(const Brood__ChildSpec *spec)
 unsigned spec_level(const Brood__ChildSpec *spec)
 {
     if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
-        spec_needs_runner(spec))
+        spec_needs_runner(spec) || spec->stop_delay_ms > 0)
         return 1;
     return 0;
 }

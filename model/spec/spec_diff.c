@@ -101,9 +101,9 @@ char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 /* The fields that a process gets at its start and cannot get again. The servers or the agent apply
  * a change of any other field while the process runs. */
 static const char *const fixed_at_start[] = {
-    "command", "env",     "secrets",   "cwd",       "user",      "umask",
-    "ports",   "limits",  "partition", "channel",   "env_files", "directories",
-    "process", "sandbox", "hooks",     "stop_mode", "artifacts", NULL};
+    "command", "env",       "secrets",   "cwd",       "user",        "umask",   "ports",
+    "limits",  "partition", "channel",   "env_files", "directories", "process", "sandbox",
+    "hooks",   "stop_mode", "artifacts", "service",   NULL};
 /* The fields that have no effect on how a child runs. */
 static const char *const descriptive[] = {"description", "owner", "groups", "meta",
                                           "retain_ms",   "logs",  NULL};

@@ -233,7 +233,9 @@ bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, stru
         !check_directories(spec, at, fault) || !check_attributes(spec, at, fault) ||
         !check_sandbox(spec_sandbox(spec), at, fault))
         return false;
-    size_t size = brood__child_spec__get_packed_size(spec);
+    Brood__ChildSpec given = *spec;
+    given.n_artifacts = 0; /* a runner does not get them */
+    size_t size = brood__child_spec__get_packed_size(&given);
     if (size <= LIMIT_RUNNER_SPEC_BYTES) return true;
     return json_path_refuse(at, fault,
                             "the spec has %zu bytes: %u are allowed for one that needs a runner",

@@ -96,6 +96,12 @@ static void release_by_status(struct state *state, struct child_record *next,
         consequence->restart = next->ordered;
         return;
     }
+    if (status->limit_reached && status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
+        next->state = BROOD__CHILD_STATE__PENDING;
+        shared_string_set(&next->reason, reason);
+        consequence->restart = next->ordered;
+        return;
+    }
     if (status->limit_reached) {
         release_to_restart(state, next, ends, consequence);
         return;

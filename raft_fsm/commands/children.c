@@ -200,7 +200,7 @@ static void replace_spec(const struct state *state, struct child_record *next, s
     if (strcmp(next->spec->supervisor, spec->supervisor) != 0) {
         next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
         next->rare->stopped_by_supervisor = false;
-        next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
+        next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     }
     if (next->node != NULL && next->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
@@ -240,7 +240,6 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     begin_generation(state, next, NULL);
     next->create_index = state->revision;
     next->place = state->made++;
-    next->ordered = supervisor_is_ordered(state_supervisor(state, spec->supervisor));
     next->desired =
         origin->stopped ? BROOD__DESIRED__DESIRED_STOPPED : BROOD__DESIRED__DESIRED_RUNNING;
     if (removed == NULL && origin->stopped) {
@@ -249,6 +248,8 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     }
     string_set(&next->rare->pinned_node, origin->pinned_node);
     next->rare->surge = live != NULL;
+    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
+    if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
     state_store_child(state, next, "created");
     if (next->ordered && next->state == BROOD__CHILD_STATE__PENDING)

@@ -16,7 +16,7 @@ void child_reset_restarts(struct state *state, struct child_record *next)
     next->rare->exhausted = 0;
     string_set(&next->rare->given_up, NULL);
     next->rare->stopped_by_supervisor = false;
-    if (supervisor->window == NULL && supervisor->reason[0] == '\0') return;
+    if (next->rare->surge || (supervisor->window == NULL && supervisor->reason[0] == '\0')) return;
     struct supervisor_record *cleared = supervisor_copy(supervisor);
     g_clear_pointer(&cleared->window, message_free);
     string_set(&cleared->reason, "");
@@ -67,7 +67,8 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
     uint32_t reported = reported_ends(status);
     uint32_t added = reported > next->rare->ends ? reported - next->rare->ends : 0;
     if (status->limit_reached && added == 0 &&
-        status->failure != BROOD__CHILD_STATUS__FAILURE__NONE) {
+        status->failure != BROOD__CHILD_STATUS__FAILURE__NONE &&
+        status->failure != BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
         added = 1; /* the start itself failed */
     }
     uint64_t ran = ran_ms(old, status);
@@ -141,7 +142,8 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
                                         uint32_t added)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, next->spec->supervisor);
-    if (!supervisor->spec->has_max_restarts || added == 0) return RESTARTS_KEPT;
+    if (!supervisor->spec->has_max_restarts || added == 0 || next->rare->surge)
+        return RESTARTS_KEPT;
     bool all = supervisor->spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
     struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
     Brood__RestartWindow **window = all ? &counting->window : &next->rare->window;

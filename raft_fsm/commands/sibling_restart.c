@@ -4,7 +4,8 @@
  * the last child that has a node, waits for the agent to confirm, and continues backwards.
  * Then it lets the first child be placed, waits until it runs, and continues forwards. All progress
  * is in the replicated state, so a change of leader does not affect it. Children that an operator
- * stopped, or that have ended for good, are skipped. */
+ * stopped, or that have ended for good, are skipped. So are surge replicas, which are never
+ * `ordered`. */
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
@@ -83,7 +84,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     begin(state, name, SIBLINGS_STOPPING, reason, not_before_ms, "restarting");
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
-        if (rest && child_compare_order(child, first) < 0) continue;
+        if (!child->ordered || (rest && child_compare_order(child, first) < 0)) continue;
         if (child->node != NULL || wants_to_run(child)) wait_for_turn(state, child, reason);
     }
     child_unref(first);
@@ -130,7 +131,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
     g_autofree char *reason = g_strdup(supervisor->restart_reason);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
-        bool placeable = child->node == NULL && wants_to_run(child);
+        bool placeable = child->ordered && child->node == NULL && wants_to_run(child);
         /* An update during the wait has cleared its reason. */
         bool lacks_reason = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
         if (placeable && (child->rare->turn == TURN(NONE) || lacks_reason))

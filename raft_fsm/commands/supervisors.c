@@ -68,7 +68,7 @@ static void set_order(struct state *state, const char *supervisor, bool ordered)
         sibling_restart_end(state, supervisor);
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(g_ptr_array_index(children, i));
-        next->ordered = ordered;
+        next->ordered = child_is_ordered_by(next, state_supervisor(state, supervisor));
         bool waited = !ordered && next->rare->turn != TURN(NONE) && next->node == NULL;
         if (waited) {
             shared_string_set(&next->reason, "");

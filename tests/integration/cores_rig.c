@@ -90,6 +90,7 @@ static void carry_out(struct rig *rig, struct rig_node *node,
         break;
     case EFFECT_REPORT: say(rig, node, effect->name); break;
     case EFFECT_RUNNER_REQUEST:
+    case EFFECT_DELAY:
     case EFFECT_EXTEND:
     case EFFECT_SIGNAL:
     case EFFECT_HANDOFF_REQUEST:

@@ -86,6 +86,8 @@ static void step_timer(struct supervisor *supervisor)
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
         if (child->state == CHILD_BACKOFF)
             supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
+        else if (child->state == CHILD_DELAYING)
+            supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
         else supervisor_enter(supervisor, child, LIFE_READY);
     }
 }

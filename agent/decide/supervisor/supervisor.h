@@ -66,6 +66,7 @@ struct supervisor_event {
 enum supervisor_effect_kind {
     EFFECT_START,  /* write the record (a fencing token is never reused), then start it */
     EFFECT_STOP,   /* `signal` to it, kill all after `kill_after_ms` (-1: never); signal 0: now */
+    EFFECT_DELAY,  /* its EFFECT_STOP follows in `delay_ms`; a later one of these replaces that */
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
     EFFECT_RUNNER_REQUEST,   /* `request` with `value` */
@@ -87,6 +88,7 @@ struct supervisor_effect {
     uint32_t incarnation;
     int signal;
     int64_t kill_after_ms;
+    uint32_t delay_ms;
     enum runner_request request;
     int32_t value;
 };

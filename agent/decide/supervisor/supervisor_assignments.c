@@ -70,8 +70,9 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     bool later = shutdown_ms >= 0 && !assignment_limits_stop(now) &&
                  (now->spec->shutdown_ms < 0 || now->spec->shutdown_ms > shutdown_ms);
     if (!child_wants_up(child) &&
-        (was_up || sooner || other_signal || child_state_is_final(child->state))) {
-        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+        (was_up || sooner || other_signal || child->state == CHILD_DELAYING ||
+         child_state_is_final(child->state))) {
+        supervisor_stop(supervisor, child);
     } else {
         supervisor_enter(supervisor, child, LIFE_CHANGED);
         supervisor_await_ready(supervisor, child); /* as its spec says now */
@@ -184,7 +185,7 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
         return FALSE;
     }
     override_for_leave(supervisor, child->assignment);
-    supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+    supervisor_stop(supervisor, child);
     return FALSE;
 }
 

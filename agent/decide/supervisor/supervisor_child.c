@@ -13,7 +13,7 @@ struct child *child_new(const char *name)
     size_t size = strlen(name) + 1;
     struct child *child = g_malloc0(sizeof *child + size);
     memcpy(child->name, name, size);
-    child->deadline_ms = NO_DEADLINE;
+    child->deadline_ms = child->stop_by_ms = NO_DEADLINE;
     child->status = message_new(&brood__child_status__descriptor);
     child->status->name = g_strdup(name);
     return child;
@@ -49,6 +49,16 @@ int64_t assignment_stop_ms(const Brood__Assignment *assignment)
     int64_t limit_ms = assignment->spec->shutdown_ms;
     if (!assignment_limits_stop(assignment)) return limit_ms;
     return limit_ms < 0 ? assignment->stop_within_ms : MIN(limit_ms, assignment->stop_within_ms);
+}
+
+uint64_t child_delay_end_ms(const struct child *child)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    uint64_t end_ms = child->delay_began_ms + (uint64_t)spec->stop_delay_ms;
+    if (child->stop_by_ms == NO_DEADLINE) return end_ms;
+    uint64_t stop_ms = (child->stop_by_ms - child->delay_began_ms) / 2;
+    if (spec->shutdown_ms >= 0) stop_ms = MIN(stop_ms, (uint64_t)spec->shutdown_ms);
+    return MIN(end_ms, child->stop_by_ms - stop_ms);
 }
 
 bool assignment_is_temporary(const Brood__Assignment *assignment)
@@ -206,14 +216,18 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     g_clear_pointer(&status->last_exit, message_free);
     hide_pid(status);
     limits_in_force_clear(status);
-    status->has_started_at = status->has_restart_at = status->has_good_ends = FALSE;
-    status->good_ends = 0;
+    status->has_started_at = status->has_restart_at = FALSE;
+    /* After the loss of its record, only the failures that the servers know count as such. */
+    status->good_ends = incarnation - MIN(assignment->ends, incarnation);
+    status->has_good_ends = status->good_ends > 0;
     status->has_epoch = status->has_incarnation = TRUE;
     status->epoch = assignment->epoch;
     status->incarnation = incarnation;
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
     child->unrecorded = false;
+    child->delay_began_ms = 0;
+    child->stop_by_ms = NO_DEADLINE;
     forget_handoff(child);
     child->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
     child->signal_seen = assignment->signal_index;
@@ -259,7 +273,7 @@ void child_note_left(struct child *child, const struct child_exit *exit)
 /* Adds to the reason that it daemonised, or had to be killed. */
 static void note_stop(struct child *child, const struct child_exit *exit)
 {
-    bool by_itself = child_wants_up(child) && !exit->fenced &&
+    bool by_itself = child_wants_up(child) && !exit->fenced && !exit->stopped &&
                      child->failing == BROOD__CHILD_STATUS__FAILURE__NONE;
     g_autofree char *background = by_itself ? stop_reason_of_background(exit) : NULL;
     if (background != NULL) append_why(child, background);
@@ -495,6 +509,10 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
         child->status->ready = TRUE;
         set_reason(child, "");
         break;
+    case CHILD_DELAYING:
+        show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+        set_reason(child, "waiting for stop_delay_ms to pass");
+        break;
     case CHILD_STOPPING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
         set_reason(child, "asked to stop");
@@ -538,6 +556,10 @@ uint8_t *child_pack_record(const struct child *child, size_t *size)
     record.failing_reason = child->failing_why;
     record.has_passed_ms = child->passed_ms != 0;
     record.passed_ms = child->passed_ms;
+    record.has_delay_began_ms = child->delay_began_ms != 0;
+    record.delay_began_ms = child->delay_began_ms;
+    record.has_stop_by_ms = child->stop_by_ms != NO_DEADLINE;
+    record.stop_by_ms = child->stop_by_ms;
     return message_pack(&record.base, size);
 }
 
@@ -579,6 +601,8 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     }
     if (same_boot) {
         child->passed_ms = record->passed_ms;
+        child->delay_began_ms = record->delay_began_ms;
+        if (record->has_stop_by_ms) child->stop_by_ms = record->stop_by_ms;
         child->retry_ms = record->retry_ms;
         child->history.streak = record->streak;
         if (record->n_crashes_ms > 0) {

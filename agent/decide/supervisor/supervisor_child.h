@@ -27,6 +27,8 @@ struct child {
     bool had_ended;   /* its record was written between two starts */
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
+    uint64_t delay_began_ms; /* when its stop_delay_ms began; 0: its stop was not delayed */
+    uint64_t stop_by_ms;     /* the deadline for that delay and the stop together */
     uint64_t signal_seen; /* signal_index up to which signals were delivered, or came too early */
     uint64_t reload_requested;  /* the reload_index that was sent to its runner */
     uint64_t handoff_requested; /* Assignment.handoff that was requested, or responded to for it */
@@ -54,6 +56,9 @@ bool assignment_is_temporary(const Brood__Assignment *assignment);
 bool assignment_limits_stop(const Brood__Assignment *assignment);
 /* The shorter of that limit and the spec's shutdown_ms; -1: none. */
 int64_t assignment_stop_ms(const Brood__Assignment *assignment);
+/* When the delay of its stop ends. A deadline shortens the delay so that the child keeps its
+ * shutdown_ms, or half of the time if that is less. */
+uint64_t child_delay_end_ms(const struct child *child);
 /* Has a child that was replaced responded to resolve_conflict, or ended? */
 bool child_has_conflict_response(const struct child *child);
 /* Has its runner come as far as `stage`? True if it has none. */

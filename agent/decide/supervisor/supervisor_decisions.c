@@ -98,6 +98,17 @@ static enum life_event decide_after_check(struct supervisor *supervisor, struct 
                             &(struct child_exit){.known = true, .started = true, .code = -1});
 }
 
+/* The child is not to blame for this end, so it counts towards no back-off and no limit. */
+static enum life_event decide_interrupted(const struct supervisor *supervisor, struct child *child)
+{
+    child_note_good_end(child);
+    child->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
+    if (assignment_is_temporary(child->assignment)) return LIFE_END_FAILED;
+    if (child->assignment->ordered || child->status->incarnation >= INCARNATION_MAX)
+        return LIFE_END_EXHAUSTED;
+    return restart_or_wait(supervisor, child);
+}
+
 enum life_event supervisor_decide_end(struct supervisor *supervisor, struct child *child,
                                       const struct child_exit *exit)
 {
@@ -109,7 +120,9 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
-    return decide_by_policy(supervisor, child, exit);
+    if (!exit->stopped) return decide_by_policy(supervisor, child, exit);
+    child_set_why(child, "its node's warden stopped it"); /* in a shutdown, without the agent */
+    return decide_interrupted(supervisor, child);
 }
 
 enum life_event supervisor_decide_not_started(struct supervisor *supervisor, struct child *child,
@@ -117,14 +130,18 @@ enum life_event supervisor_decide_not_started(struct supervisor *supervisor, str
 {
     if (child->state == CHILD_DISOWNED) return decide_next(supervisor, child);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
-    if (failure->lease) return LIFE_END_WAIT;
+    if (failure->postponed) {
+        if (!failure->unused) child_note_good_end(child); /* it has used an incarnation */
+        return LIFE_END_WAIT;
+    }
     child_note_failure(child, failure);
     /* If it has run in this epoch, the spec is right, and what is missing now may come back. */
     if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
     return decide_by_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
 }
 
-/* The child has a record, but the warden does not list it. */
+/* The child has a record, but the warden does not list it. A warden remembers every end until an
+ * agent has handled it. So the process died with an earlier warden, or was never started. */
 enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct child *child)
 {
     g_assert(child->state == CHILD_RECALLED);
@@ -140,12 +157,8 @@ enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct 
         child->executed = true;
         child->started_ms = supervisor->now_ms - ago_ms; /* the best estimate */
     }
-    if (!child->had_been_up) {
-        child_set_why(child, "its node was restarted");
-        if (assignment_is_temporary(child->assignment)) return LIFE_END_FAILED;
-        return child->assignment->ordered ? LIFE_END_EXHAUSTED : restart_or_wait(supervisor, child);
-    }
-    if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
+    if (!child->had_been_up) child_set_why(child, "its node was restarted");
+    else if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
-    return decide_by_policy(supervisor, child, &(struct child_exit){.known = false});
+    return decide_interrupted(supervisor, child);
 }

@@ -58,6 +58,8 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
 struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
 /* Every transition of the life table goes through here. An impossible event aborts. */
 void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
+/* Stops a child whose assignment says so. One that is ready first gets its stop_delay_ms. */
+void supervisor_stop(struct supervisor *supervisor, struct child *child);
 void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
                              uint64_t deadline_ms);
 /* Sets the deadline at which a starting child has been up for stable_ms. */

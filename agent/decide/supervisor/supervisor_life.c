@@ -36,6 +36,7 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_CHANGED]         = TO(RECALLED, ACTION_SAVE),
         [LIFE_WANT_DOWN]       = TO(RECALLED, ACTION_SAVE),
         [LIFE_DISOWNED]        = TO(GONE, ACTION_FORGET),
+        [LIFE_DELAY_STOP]      = TO(DELAYING, ACTION_DELAY | ACTION_REPORT),
         [LIFE_ADOPT_STARTING]  = TO(STARTING, ACTION_REPORT),
         [LIFE_ADOPT_RUNNING]   = TO(RUNNING, ACTION_SAVE | ACTION_REPORT),
         [LIFE_ADOPT_STOPPING]  = TO(STOPPING, ACTION_REPORT),
@@ -64,6 +65,7 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
     },
     [CHILD_RUNNING] = {
         [LIFE_CHANGED]         = TO(RUNNING, ACTION_SAVE),
+        [LIFE_DELAY_STOP]      = TO(DELAYING, ACTION_SAVE | ACTION_DELAY | ACTION_REPORT),
         [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
         [LIFE_UNHEALTHY]       = TO(UNHEALTHY, ACTION_SAVE | ACTION_STOP | ACTION_REPORT),
@@ -76,6 +78,14 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
         [LIFE_EXITED]          = TO(ENDING, 0),
         ENDS_BY_POLICY,
+    },
+    [CHILD_DELAYING] = {
+        [LIFE_CHANGED]         = TO(DELAYING, ACTION_SAVE),
+        [LIFE_DELAY_STOP]      = TO(DELAYING, ACTION_SAVE | ACTION_DELAY),
+        [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_STOP | ACTION_REPORT),
+        [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
+        [LIFE_EXITED]          = TO(STOPPING, ACTION_STOP | ACTION_REPORT),
+        [LIFE_END_STOPPED]     = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
     },
     [CHILD_STOPPING] = {
         [LIFE_CHANGED]         = TO(STOPPING, 0), /* a stop is never taken back */
@@ -130,9 +140,9 @@ const struct life_rule *life_rule(enum child_state state, enum life_event event)
 const char *child_state_name(enum child_state state)
 {
     static const char *const names[CHILD_STATES] = {
-        "new",       "recalled",  "waiting", "starting", "running", "stopping",
-        "unhealthy", "ending",    "backoff", "disowned", "stopped", "completed",
-        "failed",    "exhausted", "fenced",  "gone",
+        "new",       "recalled",  "waiting",   "starting", "running",  "delaying",
+        "stopping",  "unhealthy", "ending",    "backoff",  "disowned", "stopped",
+        "completed", "failed",    "exhausted", "fenced",   "gone",
     };
     return names[state];
 }
@@ -140,12 +150,12 @@ const char *child_state_name(enum child_state state)
 const char *life_event_name(enum life_event event)
 {
     static const char *const names[LIFE_EVENTS] = {
-        "start",          "wait",          "changed",        "want down",       "refused",
-        "disowned",       "executed",      "ready",          "unhealthy",       "exited",
-        "adopt starting", "adopt running", "adopt stopping", "adopt unhealthy", "adopt to stop",
-        "adopt to kill",  "end: retry",    "end: restart",   "end: wait",       "end: stopped",
-        "end: completed", "end: failed",   "end: exhausted", "end: fenced",     "end: gone",
-        "acknowledged",
+        "start",         "wait",           "changed",       "want down",      "delay stop",
+        "refused",       "disowned",       "executed",      "ready",          "unhealthy",
+        "exited",        "adopt starting", "adopt running", "adopt stopping", "adopt unhealthy",
+        "adopt to stop", "adopt to kill",  "end: retry",    "end: restart",   "end: wait",
+        "end: stopped",  "end: completed", "end: failed",   "end: exhausted", "end: fenced",
+        "end: gone",     "acknowledged",
     };
     return names[event];
 }
@@ -157,6 +167,7 @@ bool child_state_is_final(enum child_state state)
 
 bool child_state_is_alive(enum child_state state)
 {
-    return state == CHILD_STARTING || state == CHILD_RUNNING || state == CHILD_STOPPING ||
-           state == CHILD_UNHEALTHY || state == CHILD_ENDING || state == CHILD_DISOWNED;
+    return state == CHILD_STARTING || state == CHILD_RUNNING || state == CHILD_DELAYING ||
+           state == CHILD_STOPPING || state == CHILD_UNHEALTHY || state == CHILD_ENDING ||
+           state == CHILD_DISOWNED;
 }

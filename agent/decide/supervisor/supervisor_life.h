@@ -11,6 +11,7 @@ enum child_state {
     CHILD_WAITING,  /* should be started; the lease does not allow it */
     CHILD_STARTING,
     CHILD_RUNNING,
+    CHILD_DELAYING, /* it has left discovery, and is stopped after stop_delay_ms */
     CHILD_STOPPING,
     CHILD_UNHEALTHY, /* it failed a check and is being stopped, to go on by policy */
     CHILD_ENDING,    /* the main process has ended, the rest is being killed */
@@ -32,7 +33,8 @@ enum life_event {
     LIFE_WAIT,    /* due, but not allowed */
     LIFE_CHANGED, /* still wanted, with other details */
     LIFE_WANT_DOWN,
-    LIFE_REFUSED, /* its epoch is over here */
+    LIFE_DELAY_STOP, /* it is to stop, but not yet */
+    LIFE_REFUSED,    /* its epoch is over here */
     LIFE_DISOWNED,
     LIFE_EXECUTED, /* but not yet ready */
     LIFE_READY,
@@ -63,7 +65,8 @@ enum life_action {
     ACTION_KILL = 1 << 2,
     ACTION_SAVE = 1 << 3,
     ACTION_FORGET = 1 << 4,
-    ACTION_REPORT = 1 << 5,
+    ACTION_DELAY = 1 << 5,
+    ACTION_REPORT = 1 << 6,
 };
 
 struct life_rule {

@@ -228,7 +228,9 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
     bool ready = child_checks_readiness(child) || child->status->runner != NULL
                      ? child->status->ready
                      : event->started_ms + child_stable_ms(child) <= supervisor->now_ms;
-    if (!child_wants_up(child)) {
+    if (child->delay_began_ms != 0 && !event->stopping) {
+        supervisor_enter(supervisor, child, LIFE_DELAY_STOP);
+    } else if (!child_wants_up(child)) {
         supervisor_enter(supervisor, child,
                          event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
     } else if (event->executed && child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {

@@ -47,12 +47,22 @@ static void remove_child(struct supervisor *supervisor, struct child *child)
     g_ptr_array_add(supervisor->gone, child);
 }
 
+/* 0 once that time has passed. */
+static uint64_t time_until(const struct supervisor *supervisor, uint64_t at_ms)
+{
+    return at_ms > supervisor->now_ms ? at_ms - supervisor->now_ms : 0;
+}
+
 static void add_stop(struct supervisor *supervisor, const struct child *child)
 {
     int64_t limit_ms = assignment_stop_ms(child->assignment);
     int signal = child_stop_signal(child);
     /* An unhealthy child must not take forever to stop. */
     if (child->state == CHILD_UNHEALTHY && limit_ms < 0) limit_ms = UNHEALTHY_STOP_MS;
+    if (child->stop_by_ms != NO_DEADLINE) { /* the delay has used a part of its time */
+        int64_t left_ms = (int64_t)time_until(supervisor, child->stop_by_ms);
+        limit_ms = limit_ms < 0 ? left_ms : MIN(limit_ms, left_ms);
+    }
     struct supervisor_effect *stop = supervisor_add_effect(supervisor, child, EFFECT_STOP);
     stop->signal = limit_ms == 0 ? 0 : signal;
     stop->kill_after_ms = limit_ms;
@@ -67,6 +77,9 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
     if ((actions & ACTION_START) != 0) supervisor_add_effect(supervisor, child, EFFECT_START);
     if ((actions & ACTION_STOP) != 0) add_stop(supervisor, child);
     if ((actions & ACTION_KILL) != 0) supervisor_add_effect(supervisor, child, EFFECT_STOP);
+    if ((actions & ACTION_DELAY) != 0)
+        supervisor_add_effect(supervisor, child, EFFECT_DELAY)->delay_ms =
+            (uint32_t)time_until(supervisor, child->deadline_ms);
     if ((actions & ACTION_REPORT) != 0) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
@@ -115,6 +128,8 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
     if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
     if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
+    else if (child->state == CHILD_DELAYING)
+        supervisor_set_deadline(supervisor, child, child_delay_end_ms(child));
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
         supervisor_set_deadline(supervisor, child, NO_DEADLINE);
     act(supervisor, child, rule->actions);
@@ -126,6 +141,22 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     supervisor_follow_handoff(supervisor, child);
     follow_reload(supervisor, child);
     if (child->state == CHILD_GONE) remove_child(supervisor, child);
+}
+
+void supervisor_stop(struct supervisor *supervisor, struct child *child)
+{
+    const Brood__Assignment *assignment = child->assignment;
+    if (child->state == CHILD_RUNNING && assignment->spec->stop_delay_ms > 0) {
+        child->delay_began_ms = supervisor->now_ms;
+    } else if (child->state != CHILD_DELAYING) {
+        supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+        return;
+    }
+    if (assignment_limits_stop(assignment))
+        child->stop_by_ms =
+            MIN(child->stop_by_ms, supervisor->now_ms + (uint64_t)assignment->stop_within_ms);
+    if (supervisor->stops_all) child->stop_by_ms = MIN(child->stop_by_ms, supervisor->leave_end_ms);
+    supervisor_enter(supervisor, child, LIFE_DELAY_STOP);
 }
 
 /* Lets the runner of a starting child continue once the child is ready. False if there is no runner

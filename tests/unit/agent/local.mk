@@ -43,6 +43,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/decide/test_supervisor_adoption.c \
 	tests/unit/agent/decide/test_supervisor_assignments.c \
 	tests/unit/agent/decide/test_supervisor_checks.c \
+	tests/unit/agent/decide/test_supervisor_delay.c \
 	tests/unit/agent/decide/test_supervisor_life.c \
 	tests/unit/agent/decide/test_supervisor_walk.c \
 	tests/unit/agent/decide/test_vouches.c \

@@ -12,6 +12,7 @@ Suite *suite_wanted(void);
 Suite *suite_handoff(void);
 Suite *suite_walk(void);
 Suite *suite_adoption(void);
+Suite *suite_stop_delay(void);
 Suite *suite_checked(void);
 Suite *suite_check_policy(void);
 Suite *suite_notify_message(void);

@@ -12,6 +12,7 @@ int main(void)
         suite_handoff,
         suite_walk,
         suite_adoption,
+        suite_stop_delay,
         suite_checked,
         suite_check_policy,
         suite_notify_message,

@@ -131,6 +131,22 @@ BODIES = [
         "invalid",
         None,
     ),
+    ("a negative delay", with_fields(stop_delay_ms=-1), "/stop_delay_ms", "invalid", None),
+    *(
+        (
+            f"a text with a bad {key}",
+            with_fields(artifacts=[{"text": "a", "to": "a", key: value}]),
+            f"/artifacts/0/{key}",
+            "invalid",
+            None,
+        )
+        for key, value in (
+            ("to", None),
+            ("unpack", True),
+            ("sha256", "0" * 64),
+            ("text", "a" * 65537),
+        )
+    ),
     ("an unknown policy", with_fields(restart="sometimes"), "/restart", "invalid", "permanent"),
     ("an unknown signal", with_fields(stop_signal="SIGNOTHING"), "/stop_signal", "invalid", None),
     ("a relative directory", with_fields(cwd="srv"), "/cwd", "invalid", None),

@@ -600,6 +600,27 @@ def a_runner_gives_files_directories_attributes_and_a_sandbox_to_program_hooks_a
         expect_equal((run / "web").stat().st_uid, 0, "the owner of its target")
 
 
+@scenario(servers=1, agents=2)
+def the_last_child_that_uses_a_runtime_directory_removes_it(cluster):
+    """Also one that is below it, and across the agents of one machine."""
+    if os.geteuid() != 0:
+        return
+    top = pathlib.Path("/run", os.path.basename(cluster.directory))
+    paths = {"first": top.name, "below": f"{top.name}/below", "last": top.name}
+    for name, path in paths.items():
+        Child(cluster, name).put("running", directories=[{"path": path}])
+    for requests, left in (
+        ([("first", "stop"), ("last", "stop")], [top, top / "below"]),
+        ([("first", "start"), ("below", "stop")], [top]),
+        ([("last", "start"), ("first", "stop")], [top]),
+        ([("last", "stop")], []),
+    ):
+        for name, action in requests:
+            wait = "stopped" if action == "stop" else "running&stable_ms=0"
+            cluster.api("POST", f"/v1/children/{name}/{action}?wait={wait}")
+        expect_equal([path for path in (top, top / "below") if path.exists()], left, requests)
+
+
 @scenario(servers=1, agents=0, installed=True)
 def the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
     wrapper = ["setpriv", "--reuid=1", "--regid=1", "--clear-groups"] if os.geteuid() == 0 else []

@@ -2,10 +2,11 @@
 
 import concurrent.futures
 import os
+import pathlib
 import sys
 import time
 
-from harness import expect, expect_equal, process_alive, scenario, wait_until
+from harness import assert_stays, expect, expect_equal, process_alive, scenario, wait_until
 
 # A worker that needs `seconds` to save its work, and leaves a note of it.
 WORKER = (
@@ -144,11 +145,14 @@ def who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluster):
 
 @scenario(servers=1, agents=1, restart=False, seconds=120)
 def a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
-    """35 s by `brood stop`, whose own patience is 30 s; 13 s when the agent is asked to end."""
+    """35 s by `brood stop`, whose own patience is 30 s; 13 s when the agent is asked to end, and a
+    stop delay that is longer than the warden's patience of 15 s."""
     stopped, stopped_note = worker(cluster, "stopped", 35)
     left, left_note = worker(cluster, "left", 13)
     put_working(cluster, "stopped", stopped, shutdown_ms=100000)
     put_working(cluster, "left", left, shutdown_ms=100000)
+    delayed, delayed_note = worker(cluster, "delayed", 0)
+    put_working(cluster, "delayed", delayed, stop_delay_ms=16000)
     done = cluster.run("stop", "stopped", timeout=90)
     expect_equal(done.returncode, 0, f"exit code: {done.stderr}")
     expect(os.path.exists(stopped_note), "it was killed")
@@ -157,6 +161,29 @@ def a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
     cluster.kill("warden-n1", 15)
     wait_until("the child has ended", lambda: not process_alive(pid), 60)
     expect(os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s")
+    wait_until("the delayed child is signalled", lambda: os.path.exists(delayed_note), 60)
+    expect(time.monotonic() - began >= 16, "its delay was cut short")
+
+
+@scenario(servers=1, agents=1)
+def a_stop_delay_comes_before_hooks_and_signal_and_outlives_the_agent(cluster):
+    script, note = worker(cluster, "web", 0)
+    fields = {"hooks": {"stop": [{"command": ["touch", f"{note}.hook"]}]}}
+    put_working(cluster, "web", script, **fields)
+    pid = cluster.wait_state("web", "running")["pid"]
+    put_working(cluster, "web", script, stop_delay_ms=600000, **fields)
+    cluster.api("POST", "/v1/children/web/stop", {}, status=(200, 202))
+    expect_equal(cluster.child("web")["state"], "stopping", "its state")
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    wait_until("its agent knows", lambda: "stop delayed" in log.read_text(), 20)
+    cluster.kill("agent-n1")
+    wait_until("the next does", lambda: log.read_text().count("stop delayed") > 1, 20)
+    assert_stays(
+        "it is left alone", lambda: process_alive(pid) and not os.path.exists(f"{note}.hook"), 0.5
+    )
+    cluster.api("POST", "/v1/nodes/n1/drain", {"deadline_ms": 4000}, status=(200, 202))
+    cluster.wait_state("web", "stopped")
+    expect(os.path.exists(note) and os.path.exists(f"{note}.hook"), "the deadline left it no time")
 
 
 EXTENDER = """

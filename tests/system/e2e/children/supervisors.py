@@ -290,3 +290,34 @@ def one_that_crashes_among_99_disturbs_none_of_them(cluster):
         ({"failed": 1, "running": 99}, 99),
         "counts",
     )
+
+
+@scenario(servers=1, agents=1)
+def neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(cluster):
+    limit = {"strategy": "one_for_all", "max_restarts": 0, "on_limit": "stop_all"}
+    cluster.api("PUT", "/v1/supervisors/shop", limit, status=(201,))
+
+    def release(*command, stable_ms=600000, **fields):
+        children = [
+            {"name": "db", "command": ["sleep", "1000"]},
+            {"name": "web", "command": command, **fields},
+        ]
+        applied = cluster.apply(children, supervisor="shop", update={"stable_ms": stable_ms})
+        return lambda: cluster.api("GET", "/v1/deployments/" + applied["deployment"])["state"]
+
+    def pids():
+        return {child["pid"] for child in cluster.wait_all_running(2)}
+
+    state = release("sleep", "1000", stable_ms=0)
+    wait_until("the first release succeeds", lambda: state() == "succeeded", 20 * cluster.slow)
+    before = pids()
+    state = release("false", start_first=True)
+    wait_until("the broken one is rolled back", lambda: state() == "rolled_back", 20 * cluster.slow)
+    expect_equal(pids(), before, "the processes")
+
+    state = release("sleep", "2000")
+    wait_until("a good one runs", lambda: pids() != before, 20 * cluster.slow)
+    before = pids()
+    cluster.kill("warden-n1")
+    wait_until("both run again", lambda: not pids() & before, 20 * cluster.slow)
+    expect_equal(state(), "running", "its deployment")

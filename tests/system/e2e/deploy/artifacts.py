@@ -382,6 +382,32 @@ def artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(
     )
 
 
+@scenario(servers=1, agents=0)
+def replicas_of_another_user_read_an_inline_text_whatever_the_umask_of_their_agent(cluster):
+    for part in (cluster.directory, cluster.data):
+        os.chmod(part, 0o755)
+    agent = cluster.programs["agent-n1"] = cluster.new_agent("n1")
+    agent.wrapper = ["sh", "-c", 'umask 077; exec "$@"', "sh"]
+    agent.start()
+    script = "#!/bin/sh\necho $BROOD_SERVICE $1 $(cat etc/conf)\nexec sleep 100000\n"
+    for version in ("one", "two"):
+        spec = spec_of(
+            {"text": script, "to": "run"},
+            {"text": version, "to": "etc/conf"},
+            command=["${BROOD_ARTIFACTS}/run", "${BROOD_REPLICA}"],
+            user="nobody" if os.geteuid() == 0 else None,
+            count=2,
+        )
+        cluster.apply([spec])
+        for index in (0, 1):
+            wait_until(
+                f"replica {index} prints {version}",
+                lambda: f"web {index} {version}\n"
+                in cluster.get(f"/v1/children/web-{index}/logs").text,
+                20 * cluster.slow,
+            )
+
+
 def blob_file(cluster, number, name=""):
     return pathlib.Path(cluster.server(number).directory, "blobs", name)
 

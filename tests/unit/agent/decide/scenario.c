@@ -69,6 +69,9 @@ static void describe(struct scenario *s, const struct supervisor_effect *effect)
         }
         break;
     case EFFECT_RUNNER_REQUEST: g_string_append_printf(text, "ask runner %s", effect->name); break;
+    case EFFECT_DELAY:
+        g_string_append_printf(text, "delay %s %u", effect->name, effect->delay_ms);
+        break;
     case EFFECT_EXTEND:
         g_string_append_printf(text, "extend %s %" G_GINT64_FORMAT, effect->name,
                                effect->kill_after_ms);
@@ -188,6 +191,8 @@ static bool set_spec(Brood__ChildSpec *spec, const char *key, const char *value)
         if (strcmp(value, "notify") == 0) set_health(spec);
     } else if (strcmp(key, "shutdown") == 0) {
         SET(spec, shutdown_ms, number);
+    } else if (strcmp(key, "delay") == 0) {
+        SET(spec, stop_delay_ms, number);
     } else if (strcmp(key, "partition") == 0) {
         SET(spec, partition,
             strcmp(value, "hold") == 0      ? BROOD__PARTITION_POLICY__HOLD
@@ -234,6 +239,7 @@ static void set_assignment(Brood__Assignment *assignment, const char *key, const
     else if (strcmp(key, "signal_index") == 0) SET(assignment, signal_index, (uint64_t)number);
     else if (strcmp(key, "ordered") == 0) SET(assignment, ordered, number != 0);
     else if (strcmp(key, "streak") == 0) SET(assignment, streak, (uint32_t)number);
+    else if (strcmp(key, "ends") == 0) SET(assignment, ends, (uint32_t)number);
     else ck_abort_msg("unknown word '%s'", key);
 }
 

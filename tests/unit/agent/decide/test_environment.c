@@ -61,6 +61,27 @@ START_TEST(a_child_with_a_channel_is_told_its_descriptor)
 }
 END_TEST
 
+static const struct {
+    char *name, *node, *replica;
+} replicas[] = {
+    {"my-web-12", "n2", "12"},      {"my-web-12.next", "n2", "12"},
+    {"my-web-n-2", "n-2", "n-2"},   {"my-web-a.next", "a.next", "a.next"},
+    {"my-web-n2.next", "n2", "n2"},
+};
+
+START_TEST(a_replica_is_told_its_service_and_its_place_in_it)
+{
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    spec.name = replicas[_i].name, spec.service = "my-web";
+    spec.command = (char *[]){"${BROOD_SERVICE}", "${BROOD_REPLICA}"}, spec.n_command = 2;
+    struct environment_facts facts = {.node = replicas[_i].node, .data_dir = "/d"};
+    g_auto(GStrv) given = environment_variables(&spec, &facts);
+    g_auto(GStrv) arguments = environment_arguments(&spec, given);
+    ck_assert_str_eq(arguments[0], "my-web");
+    ck_assert_str_eq(arguments[1], replicas[_i].replica);
+}
+END_TEST
+
 START_TEST(arguments_may_use_what_the_child_sees_of_brood)
 {
     Brood__ChildSpec spec;
@@ -102,6 +123,8 @@ Suite *suite_environment(void)
     tcase_add_test(environment, a_child_sees_what_it_should_and_nothing_else);
     tcase_add_test(environment, a_daemon_is_told_where_to_say_that_it_is_ready);
     tcase_add_test(environment, a_child_with_a_channel_is_told_its_descriptor);
+    tcase_add_loop_test(environment, a_replica_is_told_its_service_and_its_place_in_it, 0,
+                        G_N_ELEMENTS(replicas));
     tcase_add_test(environment, arguments_may_use_what_the_child_sees_of_brood);
     suite_add_tcase(suite, environment);
     return suite;
@@ -153,9 +176,10 @@ START_TEST(each_failure_has_its_class_and_says_what_was_tried)
         ck_assert_str_eq(got.reason, rows[i].reason);
         ck_assert_int_eq(got.class, rows[i].class);
         ck_assert_int_eq(got.retry, rows[i].retry);
-        ck_assert(!got.lease);
+        ck_assert(!got.postponed);
     }
-    ck_assert(failure(WARDEN_STEP_LEASE, ETIME).lease);
+    ck_assert(failure(WARDEN_STEP_LEASE, ETIME).postponed);
+    ck_assert(failure(WARDEN_STEP_TABLE, ESHUTDOWN).postponed);
 }
 END_TEST
 

@@ -9,7 +9,9 @@ static const struct {
     Brood__ChildStatus__Failure class;
     const char *reason;
 } rows[] = {
-    {{.known = false}, BROOD__CHILD_STATUS__FAILURE__CRASH, "ended while its agent was away"},
+    {{.known = false},
+     BROOD__CHILD_STATUS__FAILURE__INTERRUPTED,
+     "interrupted by a failure of its node's warden or agent"},
     {{.known = true, .started = true, .code = 3},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exit code 3"},

@@ -134,7 +134,7 @@ START_TEST(an_ordered_child_that_ended_unseen_or_could_not_start_is_told_too)
 {
     running("web ordered=1", "web");
     agent_restarts(s, true), listed(s), expect(s, "report web backoff ended limit");
-    expect_reason(s, "web", "ended while its agent was away");
+    expect_reason(s, "web", "interrupted by a failure of its node's warden or agent");
     at(s, 20), want_up(s, "db ordered=1"), expect(s, "start db 1.1; report db starting");
     not_started(s, "db", "no memory", true), expect(s, "report db backoff ended limit");
     want_up(s, "x ordered=1"), expect(s, "start x 1.1; report x starting");
@@ -365,9 +365,10 @@ START_TEST(a_start_that_the_warden_refuses_for_the_lease_is_no_crash)
                                      .name = "web",
                                      .epoch = 1,
                                      .incarnation = 1,
-                                     .failure = {.retry = true, .lease = true}};
+                                     .failure = {.retry = true, .postponed = true}};
     step(s, &event), expect(s, "report web starting");
     lease_until(s, 9000), expect(s, "start web 1.2; report web starting");
+    ck_assert_uint_eq(status_of(s, "web")->good_ends, 1);
 }
 END_TEST
 

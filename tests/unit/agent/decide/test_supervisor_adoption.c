@@ -59,8 +59,37 @@ START_TEST(an_end_that_was_missed_is_an_exit)
     listed(s);
     expect(s, "start job 1.2; report job starting; report once failed ended; "
               "start web 5.2; report web starting");
-    expect_reason(s, "once", "ended while its agent was away");
-    expect_reason(s, "web", "being started again (ended while its agent was away)");
+    expect_reason(s, "once", "interrupted by a failure of its node's warden or agent");
+    expect_reason(s, "web",
+                  "being started again (interrupted by a failure of its node's warden or agent)");
+}
+END_TEST
+
+START_TEST(the_death_of_a_warden_is_no_crash)
+{
+    running("web max=0 initial=500", "web", 1);
+    for (uint32_t deaths = 1; deaths <= 3; deaths++) {
+        agent_restarts(s, true), listed(s);
+        ck_assert(started(s, "web", 1));
+        ck_assert_uint_eq(status_of(s, "web")->good_ends, deaths);
+    }
+}
+END_TEST
+
+START_TEST(a_stop_by_the_warden_is_neither_a_crash_nor_a_completion)
+{
+    running("job restart=transient max=0", "job", 1);
+    emptied(s, "job", &(struct child_exit){.stopped = true, .code = _i});
+    expect(s, "start job 1.2; report job starting");
+    ck_assert_uint_eq(status_of(s, "job")->good_ends, 1);
+}
+END_TEST
+
+START_TEST(a_lost_record_adds_no_failures)
+{
+    want_up(s, "web incarnation=5 ends=2");
+    ck_assert_uint_eq(status_of(s, "web")->incarnation, 6);
+    ck_assert_uint_eq(status_of(s, "web")->good_ends, 3);
 }
 END_TEST
 
@@ -156,7 +185,7 @@ START_TEST(a_start_that_the_lease_refused_is_no_end)
                                        .name = "job",
                                        .epoch = 5,
                                        .incarnation = 1,
-                                       .failure = {.retry = true, .lease = true}};
+                                       .failure = {.retry = true, .postponed = true}};
     want_up(s, "job epoch=5 restart=temporary"), step(s, &refusal);
     agent_restarts(s, true);
     no_lease(s), listed(s), expect(s, "report job starting");
@@ -271,6 +300,9 @@ Suite *suite_adoption(void)
     tcase_add_test(adoption, an_adopted_child_that_is_being_started_goes_on);
     tcase_add_test(adoption, a_child_that_is_not_yet_stable_is_watched_on);
     tcase_add_test(adoption, an_end_that_was_missed_is_an_exit);
+    tcase_add_test(adoption, the_death_of_a_warden_is_no_crash);
+    tcase_add_loop_test(adoption, a_stop_by_the_warden_is_neither_a_crash_nor_a_completion, 0, 2);
+    tcase_add_test(adoption, a_lost_record_adds_no_failures);
     tcase_add_test(adoption, a_missed_end_that_the_warden_remembers_is_the_real_one);
     tcase_add_test(adoption, an_end_that_was_dealt_with_before_is_not_dealt_with_again);
     tcase_add_test(adoption, a_wait_after_an_end_is_not_begun_again_by_the_same_end);

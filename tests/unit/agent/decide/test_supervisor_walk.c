@@ -71,6 +71,7 @@ static void check_effects(struct walk *walk)
             place->stopping = true;
             break;
         case EFFECT_RUNNER_REQUEST:
+        case EFFECT_DELAY:
         case EFFECT_EXTEND: ck_assert(place->state != PROCESS_NONE); break;
         case EFFECT_SIGNAL: ck_assert_int_ge(place->state, PROCESS_RUNS); break;
         case EFFECT_HANDOFF_REQUEST:
@@ -109,12 +110,12 @@ static void wish(struct walk *walk, struct place *place)
     g_autofree char *words = g_strdup_printf(
         "%s epoch=%" G_GUINT64_FORMAT " restart=%s initial=%u max=%u within=500 stable=%u "
         "ready=%s health=%s partition=%s signal=SIGHUP signal_index=%u handoff=%u state_index=%u "
-        "state=1",
+        "state=1 delay=%u",
         place->name, epoch, policies[pick(walk, 3)], pick(walk, 3) * 20, pick(walk, 6),
         pick(walk, 2) * 30, pick(walk, 2) == 0 ? "notify" : "exec",
         pick(walk, 2) == 0 ? "notify" : "none", partitions[pick(walk, 3)],
         (unsigned)walk->revision + pick(walk, 3), pick(walk, 3) == 0 ? (unsigned)walk->revision : 0,
-        pick(walk, 3));
+        pick(walk, 3), pick(walk, 2) * 100);
     Brood__Assignment *assignment = assignment_of(words, ++walk->revision);
     if (pick(walk, 3) == 0) assignment->want = BROOD__ASSIGNMENT__WANT__DOWN;
     apply_event(walk, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = assignment});
@@ -146,7 +147,7 @@ static void live_on(struct walk *walk, struct place *place)
             event.kind = EVENT_NOT_STARTED;
             event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED,
                                              pick(walk, 2) == 0, "no");
-            event.failure.lease = pick(walk, 5) == 0;
+            event.failure.postponed = pick(walk, 5) == 0;
             place->state = PROCESS_NONE;
         } else {
             place->state = PROCESS_RUNS;
