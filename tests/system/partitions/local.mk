@@ -17,4 +17,4 @@ EXTRA_DIST += tests/system/partitions/run
 .PHONY: partitions
 partitions: all
 	$(top_srcdir)/tests/system/partitions/run --build .
-EXTRA_DIST += tests/system/partitions/proxies
+EXTRA_DIST += tests/system/partitions/proxies tests/system/partitions/planned_stops
