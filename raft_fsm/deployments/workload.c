@@ -95,8 +95,9 @@ void workloads_note_child(struct state *state, const struct child_record *old,
     const char *name = old->spec->service != NULL ? old->spec->service : old->name;
     struct workload workload;
     if (!state_workload(state, name, &workload) || !workload_ran_well(state, &workload)) return;
-    if (workload.service != NULL) workload_record_good_run(state, name, old->spec);
-    else if (next->generation == old->generation) next->lineage.ran_well = true;
+    if (old->spec->service != NULL) workload_record_good_run(state, name, old->spec);
+    else if (workload.child != NULL && next->generation == old->generation)
+        next->lineage.ran_well = true;
 }
 
 /* ------------------------------------------------------------------ secrets */

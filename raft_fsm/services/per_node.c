@@ -70,29 +70,39 @@ static void review(struct state *state, const struct service_record *service, co
     const struct child_record *child = state_child(state, name);
     bool exists = child != NULL && !child->removing;
     if (exists && g_strcmp0(child->rare->pinned_node, node_name) != 0) return; /* it is taken */
-    if (exists == per_node_wants(state, spec, node)) return;
     const struct change *change = state_change(state, service->name);
+    const struct step *step = state_step(state, name);
+    bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);
+    if (per_node_wants(state, spec, node) ? exists : !exists && !is_planned) return;
     if (change != NULL) {
         bool is_obsolete = exists && !node_keeps_replica(state, service->name, node);
         review_during_deployment(state, change, is_obsolete ? child : NULL);
     } else if (exists) {
         child_remove(state, child);
-    } else if (state_step(state, name) == NULL &&
-               check_child_room(state, name, service->spec, &(struct fault){0})) {
+    } else if (step == NULL && check_child_room(state, name, service->spec, &(struct fault){0})) {
         child_create(state, name, spec_ref(service->spec),
                      &(struct child_origin){.pinned_node = node_name, .stopped = service->stopped});
     }
 }
 
-/* A review stores no service, so it does not change the tree that it walks. */
+/* Storing a replica may record that its service ran well, which replaces the service's record. */
+static void review_node(struct state *state, const char *node)
+{
+    GTree *services = state->services->per_node;
+    for (GTreeNode *at = g_tree_node_first(services); at != NULL;) {
+        struct service_record *service = service_ref(g_tree_node_value(at));
+        review(state, service, node);
+        at = g_tree_upper_bound(services, service->name);
+        service_unref(service);
+    }
+}
+
 void per_node_review(struct state *state)
 {
     GTree *touched = state->services->touched_nodes;
     while (g_tree_nnodes(touched) > 0) {
         g_autofree char *node = g_strdup(g_tree_node_key(g_tree_node_first(touched)));
         g_tree_remove(touched, node);
-        for (GTreeNode *at = g_tree_node_first(state->services->per_node); at != NULL;
-             at = g_tree_node_next(at))
-            review(state, g_tree_node_value(at), node);
+        review_node(state, node);
     }
 }
