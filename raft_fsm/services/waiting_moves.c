@@ -85,7 +85,7 @@ static void touch_peers(struct waiting_moves *moves, const struct child_record *
 static bool is_same_to_peers(const struct child_record *a, const struct child_record *b)
 {
     return a->state == b->state && child_serves(a) == child_serves(b) &&
-           child_is_missed(a) == child_is_missed(b) && a->spec == b->spec &&
+           child_is_missed(a) == child_is_missed(b) && spec_equal(a->spec, b->spec) &&
            a->rare->n_joined == b->rare->n_joined;
 }
 
