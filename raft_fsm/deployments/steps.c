@@ -316,6 +316,10 @@ void change_amend(struct state *state, struct change *change, const struct spec 
         if (at == change) replace_steps(&replacement, change, target, false);
         else keep_steps(&replacement, at, false);
     replacement_end(&replacement);
+    /* The failure for which a step was skipped may be gone. If not, it is skipped again. */
+    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->step_count; i++)
+        if (deployment->steps[i].state == STEP(SKIPPED))
+            step_enter(state, &deployment->steps[i], STEP(WAITING));
     change_put_service(state, change);
 }
 
