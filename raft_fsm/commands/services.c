@@ -220,6 +220,17 @@ static bool check_count(const struct state *state, const struct service_record *
            check_cluster_room(state, plan.missing, "/count", fault);
 }
 
+/* A pace would also apply to everything else that the amended deployment does. */
+static bool check_keeps_pace(const struct change *change, const Brood__Pace *pace,
+                             struct fault *fault)
+{
+    return pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms) ||
+           fault_set(fault, FAULT_CONFLICT, "/pace",
+                     "'%s' is being deployed by %s, which would carry this out at its own pace: "
+                     "repeat the request without a pace, or abort that deployment",
+                     change->name, change->deployment->head->id);
+}
+
 static bool plan_scale(const struct state *state, const struct service_record *service,
                        const Brood__ServiceRequest *command, struct intent *intent,
                        struct fault *fault)
@@ -230,7 +241,7 @@ static bool plan_scale(const struct state *state, const struct service_record *s
     intent->count = (int32_t)command->count;
     if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
         intent->change = change;
-        return true;
+        return check_keeps_pace(change, command->pace, fault);
     }
     struct service_counts counts = state_service_counts(state, service);
     bool is_done = change == NULL && service->count == intent->count && counts.surplus == 0 &&
@@ -390,7 +401,6 @@ static uint64_t change_deployment(struct state *state, const Brood__ServiceReque
         return deployment->head->create_index;
     }
     if (intent->count != change->count) change->count_before = intent->count; /* it stays */
-    deployment_set_pace(deployment, command->pace);
     deployment->progress_index = state->revision;
     change->returns_to = 0;
     change_amend(state, change, intent->target, intent->count);
