@@ -563,9 +563,13 @@ static void change_children(struct state *state, const Brood__ApplyManifest *com
         const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
         const struct change *change = state_change(state, step->name);
         struct apply_result inner = {0};
-        if (step->service || strcmp(step->action, "none") == 0) continue;
-        if (i >= command->n_children) child_remove(state, state_child(state, step->name));
-        else child_put_spec(state, command->children[i], spec_ref(change->target), step, &inner);
+        if (i >= command->n_children) {
+            /* A service may have a child of its name, if that was to replace it or the reverse. */
+            const struct child_record *child = state_child(state, step->name);
+            if (child != NULL && !child->removing) child_remove(state, child);
+        } else if (!step->service && strcmp(step->action, "none") != 0) {
+            child_put_spec(state, command->children[i], spec_ref(change->target), step, &inner);
+        }
     }
     state->deployments->acting = 0;
 }
