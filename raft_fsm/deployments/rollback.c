@@ -71,6 +71,18 @@ static void undo_change(struct returning *returning, const struct change *undone
     return_to(returning->state, change, undone->target, undone->before, undone->revision_before);
 }
 
+/* Something else may have taken a name since, and would get no step. */
+static bool check_names(const struct state *state, const struct change *change, struct fault *fault)
+{
+    if (change->before == NULL && (!check_name_free(state, change->name, "", fault) ||
+                                   !check_not_managed(state_child(state, change->name), "", fault)))
+        return false;
+    bool adds_replicas = change->target->service != NULL && change->count != COUNT_PER_NODE &&
+                         (change->before == NULL || change->count > change->count_before);
+    return !adds_replicas || plan_replicas(state, change->target, change->count,
+                                           &(struct replica_plan){.field = ""}, fault);
+}
+
 /* An ended deployment keeps neither blobs nor supervisors. It is better to refuse than to take back
  * only a part of it. */
 static bool check_target(const struct state *state, const struct change *change,
@@ -78,8 +90,7 @@ static bool check_target(const struct state *state, const struct change *change,
 {
     if (change->target == NULL) return true;
     struct room_request room = {.supervisor = change->target->supervisor, .field = ""};
-    if (!check_supervisor_room(state, &room, fault) ||
-        (change->before == NULL && !check_name_free(state, change->name, "", fault)))
+    if (!check_supervisor_room(state, &room, fault) || !check_names(state, change, fault))
         return false;
     if (change->target->blobs == NULL) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);
