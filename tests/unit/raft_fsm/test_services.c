@@ -7,6 +7,7 @@
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 
+#define MUCH_LATER_MS UINT64_C(4000000000000)
 #define REFUSED(command, code) ck_assert_int_eq(ask(command), FAULT_##code)
 #define WEB(request) service_request("{'name':'web','kind':" request "}")
 #define CHILD(name, kind) child_request(name, BROOD__CHILD_REQUEST__KIND__##kind, NULL)
@@ -538,6 +539,91 @@ START_TEST(a_policy_whose_defaults_are_written_out_is_no_change)
 }
 END_TEST
 
+START_TEST(a_long_run_is_recorded_while_per_node_replicas_are_removed)
+{
+    DO(register_node("n2", "n2", "boot"));
+    DO(apply_manifest("{'children':[{'name':'log','count':'per_node','command':['l']},"
+                      "{'name':'mon','count':'per_node','command':['m']}]}"));
+    DO(assign(state, "log-n2", "n2"));
+    bring_up("log-n2");
+    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(at(MUCH_LATER_MS, NODE("n2", DRAIN)));
+    ck_assert(state_service(state, "log")->lineage.ran_well);
+    ck_assert_ptr_null(state_child(state, "mon-n2"));
+}
+END_TEST
+
+START_TEST(a_child_that_replaces_a_service_does_not_share_its_good_run)
+{
+    DO(web_with(2, "'groups':[]"));
+    bring_up("web");
+    DO(deployment_request(current, REQUEST(PAUSE)));
+    DO(at(MUCH_LATER_MS, CHILD("web", RESTART)));
+    ck_assert(!state_child(state, "web")->lineage.ran_well);
+}
+END_TEST
+
+START_TEST(a_per_node_replica_is_not_created_for_a_node_that_was_lost_while_it_waited)
+{
+    DO(register_node("n2", "n2", "boot"));
+    DO(apply_manifest(
+        "{'children':[{'name':'db','command':['d']},"
+        "{'name':'log','count':'per_node','after':{'db':'ready'},'command':['l']}]}"));
+    DO(NODE("n2", LOST));
+    pass("db");
+    ck_assert_ptr_null(state_child(state, "log-n2"));
+    pass("log-n1");
+    EXPECT("succeeded: d/done l/done");
+}
+END_TEST
+
+START_TEST(what_was_skipped_is_deployed_once_the_failed_replica_is_scaled_away)
+{
+    DO(apply_manifest("{'update':{'on_failure':'continue'},'children':["
+                      "{'name':'db','count':2,'command':['d']},"
+                      "{'name':'app','after':{'db':'ready'},'command':['a']}]}"));
+    bring_up("db-1"), crash("db-1");
+    EXPECT("running: d/starting d/failed -/skipped");
+    deploy(service_request("{'name':'db','kind':'scale','count':1}"));
+    ck_assert_ptr_nonnull(state_child(state, "app"));
+}
+END_TEST
+
+START_TEST(a_forced_scale_does_not_lift_the_budget_of_a_rollout)
+{
+    DO(release(2, ""));
+    REFUSED(WEB("'scale','count':4,'pace':{'max_parallel':0}"), CONFLICT);
+    DO(WEB("'scale','count':4,'pace':{}"));
+    expect_children("web-0=2 web-1=1 web-2=1 web-3=2");
+}
+END_TEST
+
+START_TEST(pruning_removes_both_a_service_and_the_child_of_its_name)
+{
+    DO(web_with(2, "'groups':[]"));
+    DO(deployment_request(current, REQUEST(ABORT)));
+    deploy(apply_manifest("{'supervisor':'shop','prune':true,'children':"
+                          "[{'name':'db','command':['d']}]}"));
+    expect_children("db=d");
+}
+END_TEST
+
+START_TEST(a_rollback_is_refused_if_a_name_that_it_needs_is_taken)
+{
+    if (_i == 0) {
+        deploy(web_with(2, "'count':2"));
+        DO(put_child("web-2", "x"));
+        REFUSED(deployment_request(current, REQUEST(ROLLBACK)), EXISTS);
+        return;
+    }
+    deploy(apply_manifest("{'supervisor':'s','children':[{'name':'db-0','command':['1']}]}"));
+    uint64_t first = current;
+    deploy(
+        apply_manifest("{'supervisor':'s','children':[{'name':'db','count':1,'command':['2']}]}"));
+    REFUSED(deployment_request(first, REQUEST(RESTORE)), CONFLICT);
+}
+END_TEST
+
 Suite *suite_services(void)
 {
     Suite *suite = suite_create("services");
@@ -580,6 +666,14 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_plan_id_binds_the_content);
     tcase_add_test(tests, siblings_have_the_order_of_the_manifest_whenever_they_are_created);
     tcase_add_test(tests, a_token_needs_the_rights_for_the_revision_that_it_returns_to);
+    tcase_add_test(tests, a_long_run_is_recorded_while_per_node_replicas_are_removed);
+    tcase_add_test(tests, a_child_that_replaces_a_service_does_not_share_its_good_run);
+    tcase_add_test(tests,
+                   a_per_node_replica_is_not_created_for_a_node_that_was_lost_while_it_waited);
+    tcase_add_test(tests, what_was_skipped_is_deployed_once_the_failed_replica_is_scaled_away);
+    tcase_add_test(tests, a_forced_scale_does_not_lift_the_budget_of_a_rollout);
+    tcase_add_test(tests, pruning_removes_both_a_service_and_the_child_of_its_name);
+    tcase_add_loop_test(tests, a_rollback_is_refused_if_a_name_that_it_needs_is_taken, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }
