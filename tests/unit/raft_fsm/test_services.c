@@ -348,6 +348,28 @@ START_TEST(a_restart_goes_one_at_a_time_and_stops_at_a_failure)
 }
 END_TEST
 
+START_TEST(a_restart_waits_for_a_replica_that_has_gone_down_since_its_turn)
+{
+    DO(WEB("'restart'"));
+    pass("web-0");
+    DO(CHILD("web-0", RESTART));
+    pass("web-1");
+    EXPECT("running: 1/done 1/done 1/waiting");
+    bring_up("web-0");
+    EXPECT("running: 1/done 1/done 1/starting");
+}
+END_TEST
+
+START_TEST(a_rollback_starts_a_replica_that_is_down_with_its_target)
+{
+    crash("web-1");
+    DO(WEB("'rollback','revision':1"));
+    ck_assert(state_child(state, "web-1")->want_down);
+    settle();
+    EXPECT("succeeded: 1/done");
+}
+END_TEST
+
 START_TEST(canaries_wait_for_promotion)
 {
     DO(release(2, "'canary':1,'max_parallel':2"));
@@ -653,6 +675,8 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_lower_count_removes_a_replica_that_a_rollback_has_spared);
     tcase_add_test(tests, scaling_does_not_roll_out_what_was_aborted);
     tcase_add_test(tests, a_restart_goes_one_at_a_time_and_stops_at_a_failure);
+    tcase_add_test(tests, a_restart_waits_for_a_replica_that_has_gone_down_since_its_turn);
+    tcase_add_test(tests, a_rollback_starts_a_replica_that_is_down_with_its_target);
     tcase_add_loop_test(tests, canaries_wait_for_promotion, 0, 3);
     tcase_add_test(tests, inherited_surge_replicas_allow_no_more_canaries);
     tcase_add_test(tests, a_rollback_that_interrupts_a_removal_keeps_the_policy);
