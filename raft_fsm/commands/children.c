@@ -248,6 +248,8 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     }
     string_set(&next->rare->pinned_node, origin->pinned_node);
     next->rare->surge = live != NULL;
+    if (live != NULL && spec_equal(live->spec, spec))
+        child_set_revision(next, live->lineage.revision);
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);

@@ -158,6 +158,7 @@ static void put_service(struct state *state, const struct change *change,
                                             release == NULL && old != NULL
                                                 ? old->start_first
                                                 : change->rule != NULL && change->rule->start_first,
+                                        .stopped = change->was_stopped,
                                         .deployment = change->deployment->head->create_index,
                                         .returns_to = change->returns_to};
     service_put(state, &settings);

@@ -44,16 +44,16 @@ struct step {
 struct change {
     struct deployment *deployment;
     char *name;
-    struct spec *target; /* NULL: it is removed */
-    struct spec *before; /* what a rollback returns to; NULL: there was nothing of this name */
-    Brood__EntryRule *rule;             /* for `after`, `start_first` and `job`; or NULL */
+    struct spec *target;    /* NULL: it is removed */
+    struct spec *before;    /* what a rollback returns to; NULL: there was nothing of this name */
+    Brood__EntryRule *rule; /* for `after`, `start_first` and `job`; or NULL */
     Brood__UpdatePolicy *update_before; /* of a service that it removes; or NULL */
     int32_t count, count_before;        /* where `target` or `before` is a template */
     uint64_t revision_before;           /* the generation that `before` was */
     uint64_t returns_to;                /* not 0: `target` is a return to this generation */
     size_t first_step, step_count;      /* its part of the deployment's steps */
     bool adopts;          /* other children that have its replicas' names become replicas */
-    bool was_stopped;     /* a rollback that creates it again leaves it stopped */
+    bool was_stopped;     /* so is the service that it becomes, or what a rollback creates */
     bool has_no_fallback; /* it has failed with the very spec that a rollback returns to */
 };
 
@@ -64,17 +64,18 @@ struct deployment {
     size_t change_count, step_count;
     struct change *changes;
     struct step *steps;
-    GStringChunk *names;                /* of the changes and steps */
-    size_t by_state[STEP(SKIPPED) + 1]; /* how many steps are in each state */
-    size_t touched_first, touched_end;  /* no step outside of these positions is touched */
+    GStringChunk *names;                      /* of the changes and steps */
+    size_t by_state[STEP(SKIPPED) + 1];       /* how many steps are in each state */
+    size_t touched_first, touched_end;        /* no step outside of these positions is touched */
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
-    char **order; /* the manifest's children, if their order matters to a supervisor; or NULL */
-    uint64_t digest;         /* of its manifest */
+    char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
+    uint64_t digest; /* of its manifest */
     uint64_t progress_index; /* from when its deadline counts */
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
-    bool gradual; /* all but an apply without `update`, `after` or `start_first`, and its rollback */
+    bool
+        gradual; /* all but an apply without `update`, `after` or `start_first`, and its rollback */
     bool changed; /* visibly, in the command under way */
 };
 

@@ -210,12 +210,14 @@ static void create_subject(struct state *state, const struct step *step, const c
     const struct service_record *service = state_service(state, change->name);
     struct child_origin origin = {.stands_in_for = live};
     if (live == NULL) {
-        origin.stopped = (service != NULL && service->stopped) ||
-                         (change->was_stopped && deployment_is_rollback(change->deployment));
+        origin.stopped = service != NULL
+                             ? service->stopped
+                             : change->was_stopped && deployment_is_rollback(change->deployment);
     }
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
-    child_create(state, name, spec_ref(change->target), &origin);
+    child_create(state, name, spec_ref(live != NULL ? step_surge_spec(step, live) : change->target),
+                 &origin);
 }
 
 /* A child that a failed release has left without a node does not count: the next release may have

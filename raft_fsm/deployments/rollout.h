@@ -119,5 +119,7 @@ enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
 void pacer_close(struct pacer *pacer);
 /* Must a surge replica pass before this step may touch its child? */
 bool step_needs_surge(const struct step *step, const struct child_record *child);
+/* What that replica runs. A restart keeps the child's spec, even if it is outdated. Borrowed. */
+struct spec *step_surge_spec(const struct step *step, const struct child_record *child);
 
 #endif

@@ -170,6 +170,11 @@ static enum absence judge_absence(const struct child_record *peer, void *data)
 
 /* ----------------------------------------------------------- surge replicas */
 
+struct spec *step_surge_spec(const struct step *step, const struct child_record *child)
+{
+    return step->action == STEP_ACTION(RESTART) ? child->spec : step->change->target;
+}
+
 bool step_needs_surge(const struct step *step, const struct child_record *child)
 {
     const struct change *change = step->change;
@@ -178,7 +183,7 @@ bool step_needs_surge(const struct step *step, const struct child_record *child)
         (step->action == STEP_ACTION(NONE) && child->prefetch == NULL))
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
-    message_autofree Brood__ChildSpec *target = spec_unpack(change->target);
+    message_autofree Brood__ChildSpec *target = spec_unpack(step_surge_spec(step, child));
     return (step->action == STEP_ACTION(RESTART) || spec_needs_restart(now, target)) &&
            surge_obstacle(step->name, target) == NULL;
 }
@@ -333,7 +338,10 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     bool stops = step->disrupts && child != NULL &&
                  (step->action == STEP_ACTION(RESTART) ||
                   !spec_equal(child_assigned_spec(child), step->change->target));
-    if (stops && pacer_may_stop(pacer, step, child) != PACER_GO) return PACER_WAIT;
+    enum pacer_decision decision = stops ? pacer_may_stop(pacer, step, child)
+                                   : step_needs_surge(step, child) ? check_surge(pacer, step, child)
+                                                                   : PACER_GO;
+    if (decision != PACER_GO) return PACER_WAIT;
     pacer->busy += needs_turn;
     tally_of(pacer, step->change)->canaries += would_add_canary(pacer, step);
     return PACER_GO;

@@ -340,7 +340,10 @@ void service_put(struct state *state, const struct service_settings *settings)
     if (!revises && keeps_policy && old->count == settings->count) return;
     struct service_record *next =
         old != NULL ? service_copy(old) : service_record_new(spec_ref(settings->spec));
-    if (old == NULL) next->create_index = state->revision;
+    if (old == NULL) {
+        next->create_index = state->revision;
+        next->stopped = settings->stopped;
+    }
     if (revises) begin_revision(state, next, settings);
     message_free(next->update);
     next->update = settings->update != NULL ? message_copy(&settings->update->base) : NULL;

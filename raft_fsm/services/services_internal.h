@@ -29,6 +29,7 @@ struct service_settings {
     int32_t count;
     const Brood__UpdatePolicy *update;
     bool start_first;
+    bool stopped;                    /* if it is created */
     uint64_t deployment, returns_to; /* of the new revision, if `spec` makes one */
 };
 /* Creates or updates the service's record, unless it has these settings. Starts and stops

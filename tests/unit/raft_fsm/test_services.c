@@ -646,6 +646,54 @@ START_TEST(a_rollback_is_refused_if_a_name_that_it_needs_is_taken)
 }
 END_TEST
 
+START_TEST(a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_replica)
+{
+    DO(apply_manifest("{'supervisor':'shop','update':{'start_first':true},'children':"
+                      "[{'name':'web','count':3,'command':['2'],"
+                      "'artifacts':[{'url':'http://files/app','sha256':'%064d'}]}]}",
+                      0));
+    pass("web-0.next");
+    ck_assert_ptr_nonnull(state_child(state, "web-0")->prefetch);
+    DO(deployment_request(current, REQUEST(ABORT)));
+    bring_up("web-0.next");
+    DO(put_child("web-0.next", "x"));
+    DO(WEB("'scale','count':4"));
+    EXPECT("running: 2/waiting 2/starting");
+}
+END_TEST
+
+START_TEST(a_restart_does_not_serve_what_was_aborted_from_a_surge_replica)
+{
+    DO(release(2, "'start_first':true"));
+    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(WEB("'restart'"));
+    expect_children("web-0=1 web-0.next=1 web-1=1 web-2=1");
+    ck_assert_uint_eq(state_child(state, "web-0.next")->lineage.revision, 1);
+}
+END_TEST
+
+START_TEST(a_stopped_service_is_still_stopped_when_a_rollback_creates_it_again)
+{
+    DO(WEB("'stop'"));
+    deploy(apply_manifest("{'supervisor':'shop','prune':true,'allow_empty':true,'children':[]}"));
+    deploy(deployment_request(current, REQUEST(ROLLBACK)));
+    ck_assert(state_service(state, "web")->stopped);
+    ck_assert_int_eq(state_child(state, "web-0")->desired, BROOD__DESIRED__DESIRED_STOPPED);
+}
+END_TEST
+
+START_TEST(a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since)
+{
+    DO(WEB("'stop'"));
+    bring_up("web-2");
+    DO(apply_manifest("{'supervisor':'shop','update':{},'children':[{'name':'db','command':['d']},"
+                      "{'name':'web','count':2,'command':['1']}]}"));
+    DO(WEB("'start'"));
+    DO(deployment_request(current, REQUEST(ROLLBACK)));
+    ck_assert_int_eq(state_child(state, "web-2")->desired, BROOD__DESIRED__DESIRED_RUNNING);
+}
+END_TEST
+
 Suite *suite_services(void)
 {
     Suite *suite = suite_create("services");
@@ -698,6 +746,10 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_forced_scale_does_not_lift_the_budget_of_a_rollout);
     tcase_add_test(tests, pruning_removes_both_a_service_and_the_child_of_its_name);
     tcase_add_loop_test(tests, a_rollback_is_refused_if_a_name_that_it_needs_is_taken, 0, 2);
+    tcase_add_test(tests, a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_replica);
+    tcase_add_test(tests, a_restart_does_not_serve_what_was_aborted_from_a_surge_replica);
+    tcase_add_test(tests, a_stopped_service_is_still_stopped_when_a_rollback_creates_it_again);
+    tcase_add_test(tests, a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since);
     suite_add_tcase(suite, tests);
     return suite;
 }
