@@ -580,7 +580,7 @@ START_TEST(a_child_that_replaces_a_service_does_not_share_its_good_run)
     DO(web_with(2, "'groups':[]"));
     bring_up("web");
     DO(deployment_request(current, REQUEST(PAUSE)));
-    DO(at(MUCH_LATER_MS, CHILD("web", RESTART)));
+    DO(at(MUCH_LATER_MS, report(state, "web", BROOD__CHILD_STATE__BACKOFF, false)));
     ck_assert(!state_child(state, "web")->lineage.ran_well);
 }
 END_TEST
