@@ -21,7 +21,8 @@ export function signOut(why = '') {
   location.reload();
 }
 
-// Whether to offer an action on `child`, or else on the cluster. The server decides again.
+// Whether to offer an action on `child` (or a service), or else on the cluster. The server decides
+// again.
 export function may(right, child = null) {
   return rules.some(
       (rule) => rights.indexOf(rule.right) >= rights.indexOf(right) && covers(rule.scope, child));

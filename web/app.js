@@ -7,8 +7,9 @@ import {ChildrenTable, commandLine} from './children.js';
 import {ClusterView} from './cluster.js';
 import {DeploymentsView} from './deployments.js';
 import {confirmAction, toast} from './dialogs.js';
-import {element, formatDuration, formatNumber, plural, serverNow, setText} from './format.js';
+import {element, formatDuration, formatNumber, plural, serverNow, serviceAddress, setText} from './format.js';
 import {findProblems, healthOf, nodesFact} from './problems.js';
+import {ServicesView} from './services.js';
 import {Store} from './store.js';
 
 const problems_shown = 8;
@@ -28,16 +29,19 @@ const table = new ChildrenTable(store, {
                                             q: filters.query,
                                             state: filters.state,
                                             node: filters.node,
-                                            supervisor: filters.supervisor
+                                            supervisor: filters.supervisor,
+                                            service: filters.service
                                           })
                                           .filter(([, value]) => value))
                       .toString();
     filtersHash = `#/children${query ? `?${query}` : ''}`;
     if (!drawer.isOpen) history.replaceState(null, '', filtersHash);
+    services.select(filters.service);
   },
 });
 const cluster = new ClusterView(store, {drain, undrain, commandLine});
 const deployments = new DeploymentsView(perform);
+const services = new ServicesView(store, perform);
 const drawer = new ChildDrawer(store, {
   child: childAction,
   closeDrawer: () => {
@@ -45,8 +49,8 @@ const drawer = new ChildDrawer(store, {
   }
 });
 
-// ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…, #/nodes, #/servers, #/events,
-// #/child/NAME[/TAB]
+// ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…&service=…, #/nodes, #/servers,
+// #/events, #/child/NAME[/TAB]
 
 function followAddress() {
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
@@ -70,8 +74,10 @@ function followAddress() {
       query: wanted.get('q') ?? '',
       state: wanted.get('state') ?? '',
       node: wanted.get('node') ?? '',
-      supervisor: wanted.get('supervisor') ?? ''
+      supervisor: wanted.get('supervisor') ?? '',
+      service: wanted.get('service') ?? ''
     });
+    services.select(table.filters.service);
     filtersHash = `#/children${query ? `?${query}` : ''}`;
   }
 }
@@ -86,10 +92,11 @@ function decode(text) {
 
 // ---- actions: confirm the dangerous ones, then show the server's response
 
+// `done` is the message for a success, or a function that makes it from the response.
 async function perform(request, done) {
   try {
-    await request();
-    toast(done);
+    const response = await request();
+    toast(typeof done === 'function' ? done(response) : done);
     return true;
   } catch (error) {
     toast(error.message, 'bad');
@@ -124,19 +131,18 @@ async function childAction(kind, name) {
     const here = store.children.get(name)?.node;
     const nodes = store.nodes.filter(
         (node) => node.name !== here && node.state === 'ready' && node.eligible !== false);
-    const choice = await confirmAction({
+    const field = element('select', {}, element('option', {value: ''}, 'the best other node'),
+        ...nodes.map((node) => element('option', {}, node.name)));
+    const confirmed = await confirmAction({
       title: `Move ${name}?`,
       confirm: 'Move',
-      choiceLabel: 'To',
       text: `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
           'under the same name.',
-      choices: [
-        {value: '', label: 'the best other node'},
-        ...nodes.map((node) => ({value: node.name, label: node.name}))
-      ]
+      field,
+      fieldLabel: 'To'
     });
-    if (!choice) return;
-    body = choice.value ? {node: choice.value} : undefined;
+    if (!confirmed) return;
+    body = field.value ? {node: field.value} : undefined;
   } else if (confirmations[kind] && !(await confirmAction(confirmations[kind](name)))) {
     return;
   }
@@ -170,14 +176,30 @@ async function undrain(name) {
 const problem_rights = {
   start: 'operate',
   undrain: 'operate',
+  scale: 'deploy',
+  rollback: 'deploy',
+  promote: 'deploy',
   'confirm-dead': 'admin',
   'forget-node': 'admin'
 };
+
+// What a token's scope must cover; undefined for an action on the cluster.
+function targetOf(action) {
+  if (action.deployment) return {spec: {name: '', supervisor: action.supervisor}};
+  return action.service ? store.services.get(action.service) : store.children.get(action.child);
+}
 
 async function problemAction(action) {
   switch (action.kind) {
     case 'start':
       await childAction('start', action.child);
+      break;
+    case 'scale':
+    case 'rollback':
+      await services.act(action.kind, action.service, action.revision);
+      break;
+    case 'promote':
+      await deployments.steer('promote', action.deployment);
       break;
     case 'logs':
       location.hash = `#/child/${encodeURIComponent(action.child)}/logs`;
@@ -233,7 +255,7 @@ async function problemAction(action) {
 // ---- header and problems
 
 function drawProblems() {
-  const problems = findProblems(store, seenProblems, serverNow());
+  const problems = findProblems(store, deployments.awaitingPromotion, seenProblems, serverNow());
   const section = document.getElementById('problems');
   section.hidden = problems.length === 0;
   const total = problems.reduce((sum, one) => sum + (one.count ?? 1), 0);
@@ -258,9 +280,9 @@ function drawProblems() {
 }
 
 function newProblem(problem) {
-  const title = problem.child
-      ? element('a', {class: 'problem-title', href: `#/child/${encodeURIComponent(problem.child)}`})
-      : element('span', {class: 'problem-title'});
+  const href = problem.child ? `#/child/${encodeURIComponent(problem.child)}`
+                             : problem.service && serviceAddress(problem.service);
+  const title = element(href ? 'a' : 'span', {class: 'problem-title', href});
   return element('li', {class: 'problem', 'data-key': problem.key},
       element('span', {class: 'problem-mark', 'aria-hidden': 'true'}),
       element('div', {class: 'problem-words'}, title, element('p', {class: 'problem-reason'})),
@@ -278,7 +300,7 @@ function updateProblem(item, problem) {
   if (!button || !problem.action) return;
   setText(button, problem.action.label);
   const right = problem_rights[problem.action.kind];
-  button.hidden = right !== undefined && !may(right, store.children.get(problem.action.child));
+  button.hidden = right !== undefined && !may(right, targetOf(problem.action));
   button.onclick = () => problemAction(problem.action);
 }
 
@@ -383,6 +405,7 @@ store.addEventListener('change', ({detail}) => {
     drawer.refresh();
   }
   if (all) {
+    services.draw();
     cluster.drawServers();
     cluster.drawNodes();
   }
@@ -419,6 +442,7 @@ setInterval(() => {
   table.draw();
   drawer.tick();
   deployments.tick();
+  services.tick();
   drawProblems();
   drawConnection();
 }, 1000);

@@ -3,7 +3,7 @@
 import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {eventItem} from './cluster.js';
-import {describeExit, element, formatAge, formatDuration, formatNumber, setText, stateElement, tickTimes, timeElement} from './format.js';
+import {commandText, describeExit, element, formatAge, formatDuration, formatNumber, serviceAddress, setText, stateElement, tickTimes, timeElement} from './format.js';
 import {LogView} from './logs.js';
 
 const tabs = [
@@ -174,7 +174,7 @@ export class ChildDrawer {
       ended ? null : ['restart', 'Restart'],
       child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
       ended ? null : ['move', 'Move'],
-      ['remove', 'Remove'],
+      child.spec.service ? null : ['remove', 'Remove'],
     ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
     const key = wanted.map(([kind]) => kind).join();
     if (this.#parts.buttons.dataset.key === key && this.#parts.buttons.firstChild) return;
@@ -198,6 +198,9 @@ export class ChildDrawer {
     const portsOf = Object.entries(child.ports ?? {}).map(([label,
       port]) => `${label} ${child.address ?? ''}:${port}`);
     const rows = [
+      spec.service
+          ? ['Replica of', element('a', {href: serviceAddress(spec.service)}, spec.service)]
+          : null,
       [
         'Node',
         child.node
@@ -233,10 +236,7 @@ export class ChildDrawer {
             spec.supervisor)
       ],
       spec.description ? ['Description', spec.description] : null,
-      [
-        'Command',
-        element('code', {class: 'command'}, (spec.command ?? []).map(quoteWord).join(' '))
-      ],
+      ['Command', element('code', {class: 'command'}, commandText(spec.command))],
       ...(spec.artifacts ?? [])
           .map((artifact) => ['Artifact',
                    element('code', {class: 'command'}, artifact.url ??
@@ -252,7 +252,8 @@ export class ChildDrawer {
       spec.health ? ['Health check', describeCheck(spec.health)] : null,
       ['Epoch', `${child.epoch ?? '–'}, incarnation ${child.incarnation ?? '–'}`],
       ['Fence', child.fence ? String(child.fence) : '–'],
-      ['Generation', String(child.generation ?? '–')],
+      spec.service ? ['Revision', String(child.revision ?? '–')]
+                   : ['Generation', String(child.generation ?? '–')],
       [
         'Containment',
         child.containment === 'weak' ? 'weak (a process that calls setsid escapes)'
@@ -303,7 +304,7 @@ function describeCheck(check) {
   if (!check) return '–';
   const where = check.port ? `, port ${check.port}` : '';
   const path = check.type === 'http' ? `, path ${check.path}` : '';
-  const command = check.command?.length ? `: ${check.command.map(quoteWord).join(' ')}` : '';
+  const command = check.command?.length ? `: ${commandText(check.command)}` : '';
   const often = check.interval_ms
       ? `, every ${check.interval_ms} ms, ${check.failures} failures in a row restart it`
       : '';
@@ -312,10 +313,8 @@ function describeCheck(check) {
 
 // The fields of docs/daemons.md that the spec has.
 function daemonRows(spec) {
-  const commands = (label, hooks) =>
-      (hooks ?? [])
-          .map((hook) => [label,
-                   element('code', {class: 'command'}, hook.command.map(quoteWord).join(' '))]);
+  const commands = (label, hooks) => (hooks ??
+      []).map((hook) => [label, element('code', {class: 'command'}, commandText(hook.command))]);
   return [
     ...commands('Before start', spec.hooks?.before_start),
     ...commands('After start', spec.hooks?.after_start),
@@ -364,9 +363,4 @@ function describeLimits(limits, inForce) {
              .map(([name, text]) => text + (by[name] ? labels[by[name]] ?? ` (${by[name]})` : ''))
              .join(', ') ||
       '–';
-}
-
-// As a shell would take it, so that it can be copied and tried.
-function quoteWord(word) {
-  return /^[A-Za-z0-9_@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', `'\\''`)}'`;
 }

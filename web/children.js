@@ -7,6 +7,13 @@ const states = [
   'failed', 'lost', 'backoff', 'unknown', 'pending', 'starting', 'stopping', 'running', 'stopped',
   'completed'
 ];
+const no_filters = {
+  query: '',
+  state: '',
+  node: '',
+  supervisor: '',
+  service: ''
+};
 const spare_rows = 8; // above and below what is seen
 
 const columns = [
@@ -32,7 +39,7 @@ const columns = [
 ];
 
 export class ChildrenTable {
-  filters = {query: '', state: '', node: '', supervisor: ''};
+  filters = no_filters;
   sort = {column: 'name', descending: false};
   view = []; // the children that match, in order
   selected = -1; // index into view
@@ -99,7 +106,7 @@ export class ChildrenTable {
   }
 
   setFilters(filters) {
-    this.filters = {query: '', state: '', node: '', supervisor: '', ...filters};
+    this.filters = {...no_filters, ...filters};
     const search = document.getElementById('search');
     if (search.value !== this.filters.query) search.value = this.filters.query;
     this.refresh();
@@ -128,12 +135,13 @@ export class ChildrenTable {
   }
 
   #matches() {
-    const {query, node, supervisor} = this.filters;
+    const {query, node, supervisor, service} = this.filters;
     const words = query.toLowerCase().split(/\s+/).filter(Boolean);
     const found = [];
     for (const child of this.#store.children.values()) {
       if (node && child.node !== node) continue;
       if (supervisor && child.spec.supervisor !== supervisor) continue;
+      if (service && child.spec.service !== service) continue;
       if (words.length > 0) {
         const text = this.#textOf(child);
         if (!words.every((word) => text.includes(word))) continue;
@@ -235,11 +243,8 @@ export class ChildrenTable {
     } else if (kind === 'unmatched') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No child matches'),
           element('p', {}, 'Nothing fits the search and the filters.'),
-          element('button', {
-            type: 'button',
-            class: 'button',
-            onclick: () => this.changeFilters({query: '', state: '', node: '', supervisor: ''})
-          },
+          element('button',
+              {type: 'button', class: 'button', onclick: () => this.changeFilters(no_filters)},
               'Clear search and filters'));
     }
   }

@@ -1,12 +1,12 @@
 // cluster.js — servers, nodes and recent events.
 
 import {may} from './access.js';
-import {absoluteTime, clockTime, element, formatNumber, plural, setText, stateElement} from './format.js';
+import {absoluteTime, clockTime, element, formatNumber, plural, serviceAddress, setText, stateElement} from './format.js';
 
 const events_shown = 100;
 
 // Updates a list's items in place by key, so that focus and hover survive.
-function updateList(list, items, keyOf, create, update) {
+export function updateList(list, items, keyOf, create, update) {
   const known = new Map([...list.children].map((node) => [node.dataset.key, node]));
   let cursor = list.firstChild;
   for (const item of items) {
@@ -63,8 +63,8 @@ export class ClusterView {
           }
           setText(part(node, 'detail'), [server.http, server.role].filter(Boolean).join(' · '));
         });
-    setText(document.getElementById('tolerance'),
-        leaderless ? '' : cluster?.tolerance?.detail ?? '');
+    setText(
+        document.getElementById('tolerance'), leaderless ? '' : cluster?.tolerance?.detail ?? '');
     setText(document.getElementById('servers-count'),
         cluster ? `${servers.length} · term ${formatNumber(cluster.term ?? 0)}` : '');
     setText(document.getElementById('count-servers'), cluster ? String(servers.length) : '');
@@ -180,6 +180,8 @@ export function eventItem(event, {named = true} = {}) {
   const subject = !named || !event.name ? null
       : event.topic === 'child'
       ? element('a', {href: `#/child/${encodeURIComponent(event.name)}`}, event.name)
+      : event.topic === 'service'
+      ? element('a', {href: serviceAddress(event.name)}, `service ${event.name}`)
       : element('span', {class: 'event-name'},
             `${event.topic === 'cluster' ? '' : `${event.topic} `}${event.name}`);
   return element('li', {class: 'event'},

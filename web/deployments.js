@@ -3,7 +3,7 @@
 import {may} from './access.js';
 import {act, read} from './api.js';
 import {confirmAction} from './dialogs.js';
-import {element, formatNumber, setText, stateElement, tickTimes, timeElement} from './format.js';
+import {element, formatNumber, redraw, setText, stateElement, tickTimes, timeElement} from './format.js';
 
 const listed_max = 20;
 const detailed_max = 5; // each costs a request a second while it is under way
@@ -15,7 +15,12 @@ const isActive = (deployment) => ['running', 'paused'].includes(deployment.state
 
 const actions = {
   pause: {label: 'Pause', done: 'is paused', fits: (one) => one.state === 'running'},
-  resume: {label: 'Resume', done: 'goes on', fits: (one) => one.state === 'paused'},
+  resume: {
+    label: 'Resume',
+    done: 'goes on',
+    fits: (one) => one.state === 'paused' && !one.awaits_promotion
+  },
+  promote: {label: 'Promote', done: 'is promoted', fits: (one) => one.awaits_promotion},
   abort: {
     label: 'Abort…',
     done: 'is aborted',
@@ -25,7 +30,8 @@ const actions = {
   rollback: {
     label: 'Roll back…',
     done: 'is being rolled back',
-    fits: (one) => one.state !== 'rolled_back' && !one.rolling_back && !one.superseded_by,
+    fits: (one) => one.kind !== 'restart' && one.state !== 'rolled_back' && !one.rolling_back &&
+        !one.superseded_by,
     warning: 'Its children return to the specs that they had before, and those that it has ' +
         'created are removed. What its jobs have done stays done.'
   },
@@ -45,6 +51,10 @@ export class DeploymentsView {
       this.#showsAll = !this.#showsAll;
       this.#draw();
     });
+  }
+
+  get awaitingPromotion() {
+    return this.#deployments.filter((one) => one.awaits_promotion);
   }
 
   // Reads them again soon, one read at a time. Between rollouts it sends no requests.
@@ -124,27 +134,20 @@ export class DeploymentsView {
   #button(name, id) {
     const onclick = async () => {
       if (name === 'details') this.#opened.add(id);
-      else await this.#steer(name, id);
+      else await this.steer(name, id);
       this.refresh(0);
     };
     return element('button', {type: 'button', class: 'button small', 'data-action': name, onclick},
         actions[name]?.label ?? 'Show output');
   }
 
-  async #steer(name, id) {
+  async steer(name, id) {
     const {label, done, warning} = actions[name];
     const confirm = label.replace('…', '');
     const confirmation = {title: `${confirm} ${id}?`, text: warning, confirm, danger: true};
     if (warning && !(await confirmAction(confirmation))) return;
     await this.perform(() => act(`${pathOf(id)}/${name}`), `${id} ${done}.`);
   }
-}
-
-// Only when `facts` have changed: a redraw loses the focus, a selection and a click under way.
-function redraw(node, facts, content) {
-  const text = JSON.stringify(facts);
-  if (node.drawn !== text) node.replaceChildren(...content());
-  node.drawn = text;
 }
 
 function newCard(id) {
@@ -157,6 +160,7 @@ function newCard(id) {
 }
 
 function stateOf(one) {
+  if (one.awaits_promotion) return 'awaits promotion';
   if (one.state === 'running') return one.rolling_back ? 'rolling back' : 'rolling out';
   return one.state === 'aborted' && one.superseded_by ? 'superseded' : one.state.replace('_', ' ');
 }
@@ -166,6 +170,7 @@ function titleOf(one, state) {
   const who = one.by && one.caller ? `${one.by} (${one.caller})` : one.by ?? one.caller;
   return [
     element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id), state,
+    one.kind !== 'apply' && element('span', {class: 'tag'}, one.kind),
     message && element('span', {}, message),
     one.git_sha && element('span', {class: 'label', title: one.git_sha}, one.git_sha.slice(0, 8)),
     element('span', {class: 'card-detail'}, who ? `${who}, ` : '', timeElement(one.created_at))

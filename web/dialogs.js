@@ -2,32 +2,26 @@
 
 import {element} from './format.js';
 
-// Resolves to false, true, or the chosen value when `choices` [{value, label}] are offered.
+// Resolves to whether the user has confirmed. `field` is an input or a select to show.
 export function confirmAction(
-    {title, text, confirm, danger = false, choices = null, choiceLabel = ''}) {
+    {title, text, confirm, danger = false, field = null, fieldLabel = ''}) {
   const dialog = document.getElementById('dialog');
-  const select = choices
-      ? element('select', {id: 'dialog-choice'},
-            ...choices.map((choice) => element('option', {value: choice.value}, choice.label)))
-      : null;
   const go = element('button',
       {type: 'submit', value: 'yes', class: danger ? 'button danger' : 'button primary'}, confirm);
-  const cancel = element('button', {type: 'submit', value: 'no', class: 'button'}, 'Cancel');
+  // Not a submit button, because Enter in a field presses the first of those.
+  const cancel =
+      element('button', {type: 'button', class: 'button', onclick: () => dialog.close()}, 'Cancel');
   // Not a form that is sent anywhere: method=dialog closes the dialog with the button's value.
   const form = element('form', {method: 'dialog'}, element('h2', {id: 'dialog-title'}, title),
       element('p', {id: 'dialog-text'}, text),
-      select &&
-          element('label', {class: 'dialog-choice'}, element('span', {}, choiceLabel), select),
+      field && element('label', {class: 'dialog-choice'}, element('span', {}, fieldLabel), field),
       element('div', {class: 'dialog-buttons'}, cancel, go));
   dialog.replaceChildren(form);
   dialog.returnValue = '';
   dialog.showModal();
-  (danger ? cancel : go).focus();
+  (field ?? (danger ? cancel : go)).focus();
   return new Promise((resolve) => {
-    dialog.addEventListener('close', () => {
-      const confirmed = dialog.returnValue === 'yes';
-      resolve(confirmed ? (select ? {value: select.value} : true) : false);
-    }, {once: true});
+    dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), {once: true});
   });
 }
 

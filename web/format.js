@@ -16,6 +16,15 @@ export function setText(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
+// Only when `facts` have changed: a redraw loses the focus, a selection and a click under way.
+export function redraw(node, facts, content) {
+  const text = JSON.stringify(facts);
+  if (node.drawn !== text) node.replaceChildren(...content());
+  node.drawn = text;
+}
+
+export const serviceAddress = (name) => `#/children?service=${encodeURIComponent(name)}`;
+
 const numbers = new Intl.NumberFormat('en');
 export const formatNumber = (number) => numbers.format(number);
 
@@ -109,13 +118,24 @@ const levels = {
   'rolling back': 'warn',
   'rolled back': 'warn',
   paused: 'warn',
+  'awaits promotion': 'warn',
   succeeded: 'good',
+  updating: 'busy',
+  degraded: 'warn',
+  mixed: 'warn',
 };
 export const stateLevel = (state) => levels[state] ?? 'quiet';
 
 export function stateElement(state) {
   return element(
       'span', {class: 'state', 'data-level': stateLevel(state), 'data-state': state}, state || '–');
+}
+
+// As a shell would take it, so that it can be copied and tried.
+export function commandText(words) {
+  const quote = (word) =>
+      (/^[A-Za-z0-9_@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll('\'', `'\\''`)}'`);
+  return (words ?? []).map(quote).join(' ');
 }
 
 export function describeExit(exit) {

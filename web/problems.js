@@ -18,11 +18,13 @@ const group_min = 4; // so many children with the same problem become one line
 
 // Returns [{key, level: 'bad'|'warn', subject, title, reason, action}]; `action` is {label, kind,
 // …} or null. `seen` maps a key to when it was first seen, and is kept between calls by the caller.
-export function findProblems(store, seen, now) {
+// `awaitingPromotion` lists the deployments whose canaries have passed.
+export function findProblems(store, awaitingPromotion, seen, now) {
   if (!store.loaded) return [];
   const problems = [
     ...clusterProblems(store, now), ...nodeProblems(store), ...supervisorProblems(store),
-    ...childProblems(store.children, store.nodes, now)
+    ...[...store.services.values()].filter((service) => service.mixed).map(mixedProblem),
+    ...awaitingPromotion.map(promotionProblem), ...childProblems(store.children, store.nodes, now)
   ];
   const keys = new Set(problems.map((problem) => problem.key));
   for (const key of seen.keys())
@@ -149,6 +151,28 @@ function supervisorProblems(store) {
   return found;
 }
 
+function mixedProblem({name, outdated, surplus, revision, per_node}) {
+  const [reason, action] = outdated > 0
+      ? [
+        `${plural(outdated, 'replica does', 'replicas do')} not have revision ${revision}. ` +
+            'Roll back, or apply the manifest again to finish the rollout.',
+        {kind: 'rollback', label: 'Roll back…'}
+      ]
+      : [
+        `It has ${plural(surplus, 'replica')} more than it should have.`,
+        per_node ? {kind: 'rollback', revision, label: 'Finish the rollout…'}
+                 : {kind: 'scale', label: 'Scale…'}
+      ];
+  return problem(`service/${name}`, 'warn', 64, name, `Service ${name} is mixed`, reason,
+      {...action, service: name}, {service: name});
+}
+
+function promotionProblem({id, supervisor}) {
+  return problem(`deployment/${id}`, 'warn', 63, id, `Deployment ${id} awaits promotion`,
+      'Its canaries have passed. The other replicas keep their revision until it is promoted.',
+      {kind: 'promote', deployment: id, supervisor, label: 'Promote'});
+}
+
 const sentence = (text) =>
     text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');
 
@@ -177,7 +201,7 @@ function hasProblem(child, now) {
 function childProblems(children, nodes, now) {
   const drained = nodes.find((node) => node.state === 'drained' || node.state === 'draining');
   const away = new Set(nodes.filter((node) => node.state === 'silent' || node.state === 'lost')
-          .map((node) => node.name));
+                           .map((node) => node.name));
   const found = [];
   for (const child of children.values()) {
     if (!hasProblem(child, now)) continue;

@@ -21,6 +21,7 @@ const placements = new Set(['assigned', 'released', 'removed']);
 
 export class Store extends EventTarget {
   children = new Map();
+  services = new Map();
   nodes = [];
   cluster = null;
   supervisors = [];
@@ -42,6 +43,7 @@ export class Store extends EventTarget {
   #polledIndex = 0;
   #pollDue = 0;
   #listsDue = 0; // before this, a poll leaves out the nodes and supervisors
+  #servicesStale = true; // the next poll reads them
   #polling = false;
   #pollAgain = false;
   #gone = false; // the last stream could not be resumed
@@ -101,6 +103,7 @@ export class Store extends EventTarget {
   async #load() {
     try {
       const index = await this.#loadChildren();
+      this.#servicesStale = true;
       await this.#poll();
       this.#loadedIndex = index;
       const first = !this.loaded;
@@ -180,11 +183,12 @@ export class Store extends EventTarget {
     if (known && cluster.body.cluster_id && known !== cluster.body.cluster_id) location.reload();
     this.#leaderlessIs(cluster.stale || !cluster.body.leader?.id);
     if (this.#listsAreDue()) await this.#loadLists();
-    this.#changed('cluster');
-    // Without a stream the children are read again whenever the state has moved on.
+    // Without a stream the services and children are read again whenever the state has moved on.
     const moved = cluster.index > this.#polledIndex;
     this.#polledIndex = cluster.index;
     const offline = this.connection.state !== 'live' && this.connection.state !== 'paused';
+    if (this.#servicesStale || (moved && offline)) await this.#loadServices();
+    this.#changed('cluster');
     if (this.loaded && moved && offline) await this.#loadChildren();
   }
 
@@ -204,6 +208,18 @@ export class Store extends EventTarget {
           (await read('/v1/supervisors?limit=1000', {timeoutMs: 5000})).body.items ?? [];
     } catch (error) {
       this.#listsDue = 0;
+      throw error;
+    }
+  }
+
+  async #loadServices() {
+    this.#servicesStale = false; // first: an event may come during the read
+    try {
+      const services = [];
+      await readPages('/v1/services', (items) => services.push(...items));
+      this.services = new Map(services.map((service) => [service.name, service]));
+    } catch (error) {
+      this.#servicesStale = true;
       throw error;
     }
   }
@@ -288,12 +304,24 @@ export class Store extends EventTarget {
     if (this.events.length > events_max) this.events.length = events_max;
     this.#changed('events');
     if (event.index <= this.#loadedIndex) return;
+    if (this.#mayChangeServices(event)) {
+      this.#servicesStale = true;
+      this.#pollLater(poll_soon_ms);
+    }
     if (event.topic === 'child') this.#childChanged(event);
     else if (event.topic === 'deployment') this.#changed('deployments');
     else if (event.topic === 'name') this.#pollLater(150);
-    else this.touchNodes(150);
+    else if (event.topic !== 'service') this.touchNodes(150);
     if (placements.has(event.type) && this.#listsAreDue())
       this.#pollLater(poll_soon_ms); // the nodes' counts have changed
+  }
+
+  // A child that is not known yet may be a new replica.
+  #mayChangeServices({topic, name}) {
+    if (topic === 'service') return true;
+    if (this.services.size === 0) return false;
+    if (topic !== 'child') return topic === 'deployment' || topic === 'node';
+    return !this.children.has(name) || Boolean(this.children.get(name).spec.service);
   }
 
   // The row shows at once what the event says; the rest (restarts, exit, times) is fetched.

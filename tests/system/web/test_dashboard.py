@@ -65,9 +65,9 @@ class Api:
             "PUT", f"/v1/children/{name}{query}", dict(fields, name=name, command=command)
         )
 
-    def remove(self, name):
+    def remove(self, path):
         try:
-            self.ask("DELETE", f"/v1/children/{name}?wait&timeout_ms=20000")
+            self.ask("DELETE", path)
         except Failure as failure:
             if " 404 " not in str(failure):
                 print(f"# left behind: {failure}")
@@ -117,6 +117,14 @@ class Trial:
 
     def rows(self):
         return self.browser.texts("#children-body tr[data-name] .column-name")
+
+    def click(self, selector):
+        self.browser.wait(
+            "return document.querySelector(arguments[0]) !== null;",
+            selector,
+            what=f"{selector} is shown",
+        )
+        self.browser.click(selector)
 
     def confirm(self):
         self.browser.wait(
@@ -501,6 +509,93 @@ def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
     trial.shot("rollout-failing")
 
 
+SERVICE = '#service-list [data-key="dash-web"]'
+
+
+def wait_service(trial, state, ready):
+    trial.wait_text(f"{SERVICE} .service-head", f"{state}{ready} ready", seconds=30)
+
+
+def scripts_of_replicas(trial):
+    replicas = trial.api.ask("GET", "/v1/children?service=dash-web")["items"]
+    return [replica["spec"]["command"][2].split(";")[0] for replica in replicas]
+
+
+@check
+def a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
+    trial.click("#deployment-list [data-action=abort]")
+    trial.confirm()
+    problem = '#problem-list [data-key="service/dash-web"]'
+    trial.wait_text(problem, "1 replica does not have revision")
+    trial.wait_text(f"{SERVICE} .state", "mixed")
+    trial.click("#deployments-more")
+    trial.shot("service-mixed")
+    trial.click(f"{problem} button")
+    trial.confirm()
+    wait_service(trial, "ready", "3/3")
+    expect(scripts_of_replicas(trial) == ["echo 1"] * 3, f"{scripts_of_replicas(trial)}")
+    expect(trial.browser.text(problem) == "", "the problem is still shown")
+
+
+@check
+def canaries_that_have_passed_are_a_problem_whose_button_promotes_them(trial):
+    deployment, card = roll_out(trial, "echo 3", stable_ms=0, canary=1)
+    problem = f'#problem-list [data-key="deployment/{deployment}"]'
+    trial.wait_text(problem, "awaits promotion", seconds=30)
+    buttons = trial.browser.texts(f"{card} button")
+    expect(buttons == ["Promote", "Abort…", "Roll back…"], f"offered: {buttons}")
+    trial.wait_text(f"{SERVICE} .service-facts", "2 outdated")
+    trial.shot("service-canary")
+    trial.click(f"{problem} button")
+    trial.wait_text(f"{card} .state", "succeeded", seconds=30)
+    expect(scripts_of_replicas(trial) == ["echo 3"] * 3, f"{scripts_of_replicas(trial)}")
+
+
+@check
+def a_replica_leads_to_its_service_and_cannot_be_removed(trial):
+    trial.go("#/child/dash-web-0")
+    trial.wait_text("#drawer-panel", "Replica of")
+    buttons = trial.browser.texts("#drawer .drawer-buttons button")
+    expect(buttons == ["Stop", "Restart", "Move"], f"offered: {buttons}")
+    trial.click('#drawer-panel a[href*="service="]')
+    trial.wait_text(f'{SERVICE} [data-revision="1"]', "ran well")
+    trial.browser.wait(
+        "return document.querySelectorAll('#children-body tr[data-name]').length === 3;"
+    )
+    expect(trial.rows() == [f"dash-web-{i}" for i in range(3)], f"shown: {trial.rows()}")
+    trial.shot("service")
+
+
+@check
+def a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
+    def press(action, within=".service-buttons"):
+        trial.click(f"{SERVICE} {within} [data-action={action}]")
+
+    press("scale")
+    trial.shot("service-scale")
+    trial.browser.run("document.querySelector('#dialog input').value = 2;")
+    trial.browser.press("Enter")
+    wait_service(trial, "ready", "2/2")
+
+    before = trial.api.child("dash-web-1")["pid"]
+    press("restart")
+    trial.confirm()
+    trial.wait_text("#deployment-list .deployment-title", "succeededrestart", seconds=30)
+    expect(trial.api.child("dash-web-1")["pid"] != before, "the last replica was not restarted")
+
+    press("rollback", within='[data-revision="2"]')
+    trial.confirm()
+    trial.wait_text(f"{SERVICE} [data-revision]", "back to 2")
+    trial.wait_text("#deployment-list .deployment-title", "succeededrollback", seconds=30)
+    expect(scripts_of_replicas(trial) == ["echo 2"] * 2, f"{scripts_of_replicas(trial)}")
+
+    press("stop")
+    trial.confirm()
+    wait_service(trial, "stopped", "0/2")
+    press("start")
+    wait_service(trial, "ready", "2/2")
+
+
 @check
 def it_fits_a_phone_and_both_schemes(trial):
     browser = trial.browser
@@ -511,26 +606,34 @@ def it_fits_a_phone_and_both_schemes(trial):
         browser.wait("return innerWidth === 1440;")
         trial.shot(f"overview-{scheme}")
         browser.size(400, 860, mobile=True)
-        for place in ("children", "nodes", "servers", "events", "child/dash-ticker"):
+        for place in (
+            "children",
+            "nodes",
+            "servers",
+            "events",
+            "child/dash-ticker",
+            "children?service=dash-web",
+        ):
             trial.go(f"#/{place}")
             browser.wait(
                 "return document.documentElement.scrollWidth <= 400;",
                 seconds=3,
                 what=f"#/{place} fits 400 px without scrolling sideways",
             )
-            trial.shot(f"phone-{place.split('/')[0]}-{scheme}")
+            trial.shot(f"phone-{place.split('/')[0].split('?')[-1]}-{scheme}")
     browser.size(1440, 900)
     trial.go("#/children")
 
 
 @check
 def nothing_was_written_to_the_console(trial):
-    # Chromium also writes down each refused request; the two that the checks above provoked are in
+    # Chromium also writes down each refused request; those that the checks above provoked are in
     # order.
     provoked = (
         "/dash-sleeper/move - Failed to load",
         "/dash-broken - Failed to load",
         "/dash-broken?stale&min_index=",
+        "/dash-web-2?stale&min_index=",  # removed by the lower count
     )
     messages = [
         entry["message"]
@@ -637,11 +740,9 @@ def main():
             "dash-broken",
             "dash-later",
             "dash-daemon",
-            "dash-web-0",
-            "dash-web-1",
-            "dash-web-2",
         ):
-            api.remove(name)
+            api.remove(f"/v1/children/{name}?wait&timeout_ms=20000")
+        api.remove("/v1/services/dash-web")
     print(f"# detail: {len(CHECKS) - failed} of {len(CHECKS)} checks hold")
     return 1 if failed else 0
 
