@@ -1,0 +1,75 @@
+"""What the replicas of a service cost a server. There are no nodes, so no replica is placed."""
+
+import json
+import time
+
+from bench import cpu_ns, group, memory_kib, report
+from cluster import Cluster
+from harness import expect_equal, free_port, wait_until
+from rollout_figures import WRITES, measure_writes
+
+
+def service(name, count, release=0):
+    return {
+        "name": name,
+        "count": count,
+        "command": [f"/srv/app/1.{release}/run", "--port", "8080"],
+        "env": {"MODE": "prod"},
+        "meta": {"version": f"1.{release}"},
+    }
+
+
+def resident_mib(cluster):
+    """The server's resident size, once it has used less than 5% of a processor for a second."""
+    pid = cluster.server(1).process.pid
+
+    def is_idle():
+        before = cpu_ns(pid)
+        time.sleep(1)
+        return cpu_ns(pid) - before < 50e6
+
+    wait_until("the server is idle", is_idle, 120)
+    return memory_kib(pid)[0] / 1024
+
+
+def wait_examined(cluster, name):
+    wait_until(f"the scheduler has examined {name}", lambda: cluster.child(name)["reason"], 60)
+
+
+def measure_one_more(cluster):
+    cluster.apply([service("web", 950)])
+    wait_examined(cluster, "web-949")
+    bodies = [json.dumps({"children": [service("web", 951 + i)]}).encode() for i in range(WRITES)]
+    measure_writes(cluster, "apply_1_more_of_1000_replicas", "POST", "/v1/apply", bodies)
+    expect_equal(len(cluster.children()), 950 + WRITES, "replicas")
+
+
+def measure_replicas(cluster):
+    empty = resident_mib(cluster)
+    for number in range(100):
+        cluster.apply([service(f"s{number}", 1000)])
+    wait_examined(cluster, "s99-999")
+    report("server_rss_growth_100000_replicas", resident_mib(cluster) - empty, "MiB")
+
+
+def measure_releases(cluster):
+    for release in range(21):
+        for number in range(10):
+            cluster.apply([service(f"s{number}", 1000, release)])
+        wait_examined(cluster, "s9-999")
+        if release % 20 == 0:
+            report(f"server_rss_10000_replicas_{release}_releases", resident_mib(cluster), "MiB")
+    expect_equal(cluster.child("s9-999")["spec"]["meta"]["version"], "1.20", "the last release")
+
+
+@group
+def service_figures(bench):
+    """An apply that adds one replica to about 1000; memory for 100 services of 1000 replicas, and
+    for 20 releases of 10 such services."""
+    for measure in (measure_one_more, measure_replicas, measure_releases):
+        cluster = Cluster(bench.options, bench.directory(), free_port(), servers=1, agents=0)
+        try:
+            cluster.start()
+            measure(cluster)
+        finally:
+            cluster.stop()
