@@ -25,10 +25,20 @@ bool check_not_managed(const struct child_record *child, const char *field, stru
                      "'%s' is a surge replica, which belongs to a rollout", child->name);
 }
 
-static bool plan_replica(const struct state *state, const struct spec *spec, const char *name,
-                         struct replica_plan *plan, struct fault *fault)
+struct planning {
+    const struct state *state;
+    const struct spec *spec;
+    struct replica_plan *plan;
+    struct fault *fault;
+};
+
+static bool plan_replica(const char *name, const struct child_record *child, void *data)
 {
-    const struct child_record *child = state_child(state, name);
+    const struct planning *planning = data;
+    const struct spec *spec = planning->spec;
+    struct replica_plan *plan = planning->plan;
+    struct fault *fault = planning->fault;
+    plan->wanted += 1;
     if (child != NULL && child->removing) child = NULL;
     if (child != NULL && child_is_replica_of(child, spec->service)) {
         plan->outdated += !spec_equal(child->spec, spec);
@@ -39,7 +49,7 @@ static bool plan_replica(const struct state *state, const struct spec *spec, con
     if (child == NULL) {
         plan->missing += 1;
         plan->joining += 1;
-        return check_name_free(state, name, plan->field, fault);
+        return check_name_free(planning->state, name, plan->field, fault);
     }
     if (plan->adopted == NULL)
         return fault_set(fault, FAULT_EXISTS, plan->field,
@@ -53,11 +63,8 @@ static bool plan_replica(const struct state *state, const struct spec *spec, con
 bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
                    struct replica_plan *plan, struct fault *fault)
 {
-    g_autoptr(GPtrArray) names = replicas_wanted(state, spec, count);
-    plan->wanted = names->len;
-    for (guint i = 0; i < names->len; i++)
-        if (!plan_replica(state, spec, names->pdata[i], plan, fault)) return false;
-    return true;
+    return replicas_each_wanted(state, spec, count, plan_replica,
+                                &(struct planning){state, spec, plan, fault});
 }
 
 /* ------------------------------------------------ requests for all replicas */

@@ -11,7 +11,8 @@ struct derivation {
     struct change *change;
     GHashTable *taken;
     bool watches;
-    bool is_proven; /* the target is the newest generation, and has run well */
+    bool is_proven;       /* the target is the newest generation, and has run well */
+    GHashTable *per_node; /* the names of the wanted children, if the service is per node */
 
     /* Only if the change has had steps. */
     GHashTable
@@ -144,16 +145,16 @@ static bool is_foreign(const struct derivation *derivation, const char *name,
     return child != NULL || (step != NULL && strcmp(step->change->name, change->name) != 0);
 }
 
-static void derive_wanted(struct derivation *derivation, char *name)
+static void derive_wanted(struct derivation *derivation, const char *name,
+                          const struct child_record *child)
 {
-    const struct child_record *child = state_child(derivation->state, name);
     if (child != NULL && child->removing) child = NULL;
     if (is_foreign(derivation, name, child)) return;
     const struct step *former = take_former(derivation, name);
     bool leads_there = former != NULL && !derivation->retargets &&
                        former->action != STEP_ACTION(DELETE) &&
                        (child != NULL || former->state == STEP(WAITING));
-    struct step step = {.name = name};
+    struct step step = {.name = (char *)name};
     if (leads_there && !derivation->reverses) {
         append(derivation, former);
     } else if (leads_there && former->state == STEP(FAILED)) {
@@ -166,6 +167,15 @@ static void derive_wanted(struct derivation *derivation, char *name)
     }
 }
 
+static bool visit_wanted(const char *name, const struct child_record *child, void *data)
+{
+    struct derivation *derivation = data;
+    derive_wanted(derivation, name, child);
+    if (derivation->per_node != NULL && child != NULL)
+        g_hash_table_add(derivation->per_node, child->name);
+    return true;
+}
+
 static void derive_unwanted(struct derivation *derivation, const struct child_record *child)
 {
     const struct step *former = take_former(derivation, child->name);
@@ -175,15 +185,6 @@ static void derive_unwanted(struct derivation *derivation, const struct child_re
     else
         append_new(derivation, &(struct step){.name = child->name, .action = STEP_ACTION(DELETE)},
                    former);
-}
-
-static GPtrArray *wanted_names(const struct state *state, const struct change *change)
-{
-    if (change->target != NULL && change->target->service != NULL)
-        return replicas_wanted(state, change->target, change->count);
-    GPtrArray *names = g_ptr_array_new();
-    if (change->target != NULL) g_ptr_array_add(names, change->name);
-    return names;
 }
 
 static bool is_wanted(const struct change *change, GHashTable *per_node,
@@ -205,13 +206,13 @@ static void derive(struct derivation *derivation)
     derivation->is_proven =
         change->target != NULL && state_workload(state, change->name, &workload) &&
         spec_equal(workload.newest.spec, change->target) && workload_ran_well(state, &workload);
-    g_autoptr(GPtrArray) wanted = wanted_names(state, change);
     g_autoptr(GHashTable) per_node =
         change->count == COUNT_PER_NODE ? g_hash_table_new(g_str_hash, g_str_equal) : NULL;
-    for (guint i = 0; i < wanted->len; i++) {
-        derive_wanted(derivation, wanted->pdata[i]);
-        if (per_node != NULL) g_hash_table_add(per_node, wanted->pdata[i]);
-    }
+    derivation->per_node = per_node;
+    if (change->target != NULL && change->target->service != NULL)
+        replicas_each_wanted(state, change->target, change->count, visit_wanted, derivation);
+    else if (change->target != NULL)
+        derive_wanted(derivation, change->name, state_child(state, change->name));
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     for (guint i = children->len; i-- > 0;)
         if (!is_wanted(change, per_node, children->pdata[i]))

@@ -162,17 +162,42 @@ bool child_is_replica_of(const struct child_record *child, const char *service)
     return !child->rare->surge && g_strcmp0(child->spec->service, service) == 0;
 }
 
-GPtrArray *replicas_wanted(const struct state *state, const struct spec *spec, int32_t count)
+static bool each_wanted_on_node(const struct state *state, const struct spec *spec,
+                                wanted_visitor visit, void *data)
 {
-    GPtrArray *names = g_ptr_array_new_full((guint)MAX(count, 0), g_free);
-    for (int32_t i = 0; i < count; i++)
-        g_ptr_array_add(names, replica_name(spec->service, (uint32_t)i));
-    if (count != COUNT_PER_NODE) return names;
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (per_node_wants(state, message, at.node))
-            g_ptr_array_add(names, replica_name_on_node(spec->service, at.node->name));
-    return names;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (!per_node_wants(state, message, at.node)) continue;
+        g_autofree char *name = replica_name_on_node(spec->service, at.node->name);
+        if (!visit(name, state_child(state, name), data)) return false;
+    }
+    return true;
+}
+
+static bool put_at_index(const struct child_record *replica, void *data)
+{
+    GPtrArray *by_index = data;
+    int64_t index = replica_index(replica->spec->service, replica->name);
+    if (index >= 0 && index < by_index->len) by_index->pdata[index] = (void *)replica;
+    return true;
+}
+
+/* Most replicas exist. Walking them costs much less than making and looking up each name. */
+bool replicas_each_wanted(const struct state *state, const struct spec *spec, int32_t count,
+                          wanted_visitor visit, void *data)
+{
+    if (count == COUNT_PER_NODE) return each_wanted_on_node(state, spec, visit, data);
+    g_autoptr(GPtrArray) by_index = g_ptr_array_new();
+    g_ptr_array_set_size(by_index, count);
+    state_each_replica(state, spec->service, NULL, put_at_index, by_index);
+    for (guint i = 0; i < by_index->len; i++) {
+        const struct child_record *replica = by_index->pdata[i];
+        g_autofree char *name = replica == NULL ? replica_name(spec->service, i) : NULL;
+        bool goes_on = replica != NULL ? visit(replica->name, replica, data)
+                                       : visit(name, state_child(state, name), data);
+        if (!goes_on) return false;
+    }
+    return true;
 }
 
 /* `unpacked` is the service's template, if that is per node. */

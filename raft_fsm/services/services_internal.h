@@ -42,9 +42,12 @@ void service_remove(struct state *state, const char *name);
 /* Does it have a replica that is not being removed? */
 bool service_has_replicas(const struct state *state, const char *name);
 
-/* The names of the replicas that a template and a count call for, in the order in which they are
- * rolled out: char *, owned by the array, which the caller unrefs. */
-GPtrArray *replicas_wanted(const struct state *state, const struct spec *spec, int32_t count);
+/* Visits the replicas that a template and a count call for, in the order in which they are rolled
+ * out. `child` is whichever child has that name, or NULL; `name` is valid during the call. Stops
+ * and returns false if `visit` does. */
+typedef bool (*wanted_visitor)(const char *name, const struct child_record *child, void *data);
+bool replicas_each_wanted(const struct state *state, const struct spec *spec, int32_t count,
+                          wanted_visitor visit, void *data);
 /* Is the child a replica of that service, other than a surge replica? */
 bool child_is_replica_of(const struct child_record *child, const char *service);
 
