@@ -6,7 +6,7 @@ import time
 from bench import cpu_ns, group, memory_kib, report
 from cluster import Cluster
 from harness import expect_equal, free_port, wait_until
-from rollout_figures import WRITES, measure_writes
+from rollout_figures import SHORT_LOG, WRITES, measure_writes
 
 
 def service(name, count, release=0):
@@ -37,11 +37,18 @@ def wait_examined(cluster, name):
 
 
 def measure_one_more(cluster):
-    cluster.apply([service("web", 950)])
-    wait_examined(cluster, "web-949")
-    bodies = [json.dumps({"children": [service("web", 951 + i)]}).encode() for i in range(WRITES)]
-    measure_writes(cluster, "apply_1_more_of_1000_replicas", "POST", "/v1/apply", bodies)
-    expect_equal(len(cluster.children()), 950 + WRITES, "replicas")
+    """A deployment watches each pending replica. It has no step for one that is stopped, just as
+    for one that runs well."""
+    for state in ("pending", "stopped"):
+        cluster.apply([service(state, 950)])
+        wait_examined(cluster, f"{state}-949")
+        for index in range(950 if state == "stopped" else 0):
+            cluster.api("POST", f"/v1/children/{state}-{index}/stop", status=(200, 202))
+        bodies = [
+            json.dumps({"children": [service(state, 951 + i)]}).encode() for i in range(WRITES)
+        ]
+        measure_writes(cluster, f"apply_1_more_of_1000_{state}", "POST", "/v1/apply", bodies)
+        wait_examined(cluster, f"{state}-{949 + WRITES}")
 
 
 def measure_replicas(cluster):
@@ -66,8 +73,12 @@ def measure_releases(cluster):
 def service_figures(bench):
     """An apply that adds one replica to about 1000; memory for 100 services of 1000 replicas, and
     for 20 releases of 10 such services."""
-    for measure in (measure_one_more, measure_replicas, measure_releases):
-        cluster = Cluster(bench.options, bench.directory(), free_port(), servers=1, agents=0)
+    for flags, measure in (
+        ([], measure_one_more),
+        ([], measure_replicas),
+        (SHORT_LOG, measure_releases),
+    ):
+        cluster = Cluster(bench.options, bench.directory(), free_port(), 1, 0, flags)
         try:
             cluster.start()
             measure(cluster)
