@@ -50,6 +50,7 @@ void child_change_spec(struct state *state, const struct child_record *child,
 struct child_origin {
     const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
     const char *pinned_node;                  /* or NULL */
+    uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;
 };
 /* Takes over `spec`. If a child of that name is still being removed, the new one starts once that
@@ -108,6 +109,7 @@ struct replica_plan {
     GPtrArray *adopted; /* gets the other children that have such a name; NULL: they are refused */
     uint32_t wanted, missing;
     uint32_t kept, outdated; /* replicas that stay, and those of them that have another spec */
+    uint32_t stopped;        /* of those that stay */
     uint32_t joining;        /* the supervisor of the template */
 };
 /* Fills in the numbers, which must be 0. */

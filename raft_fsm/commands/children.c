@@ -248,6 +248,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     }
     string_set(&next->rare->pinned_node, origin->pinned_node);
     next->rare->surge = live != NULL;
+    if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
         child_set_revision(next, live->lineage.revision);
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));

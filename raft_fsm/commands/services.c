@@ -43,6 +43,7 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
     if (child != NULL && child_is_replica_of(child, spec->service)) {
         plan->outdated += !spec_equal(child->spec, spec);
         plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
+        plan->stopped += child->desired == BROOD__DESIRED__DESIRED_STOPPED;
         plan->kept += 1;
         return true;
     }
@@ -60,11 +61,31 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
     return check_not_managed(child, plan->field, fault);
 }
 
+/* For a change that leaves no replica which should run. Only a count of 0 is meant to do that. */
+static bool check_none_serves(const struct state *state, const struct spec *spec,
+                              const struct replica_plan *plan, struct fault *fault)
+{
+    g_autoptr(GPtrArray) present = workload_children(state, spec->service);
+    for (guint i = 0; i < present->len; i++) {
+        const struct child_record *child = present->pdata[i];
+        if (!child_serves(child)) continue;
+        return fault_set(fault, FAULT_CONFLICT, plan->field,
+                         "this would remove '%s', and leave '%s' without a replica that runs: %s",
+                         child->name, spec->service,
+                         plan->wanted > 0 ? "those that stay are stopped, so start one first"
+                                          : "no node meets its placement.require");
+    }
+    return true;
+}
+
 bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
                    struct replica_plan *plan, struct fault *fault)
 {
-    return replicas_each_wanted(state, spec, count, plan_replica,
-                                &(struct planning){state, spec, plan, fault});
+    if (!replicas_each_wanted(state, spec, count, plan_replica,
+                              &(struct planning){state, spec, plan, fault}))
+        return false;
+    return count == 0 || plan->stopped < plan->wanted ||
+           check_none_serves(state, spec, plan, fault);
 }
 
 /* ------------------------------------------------ requests for all replicas */
@@ -127,6 +148,10 @@ static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *
     const struct service_record *service = state_service(state, command->name);
     bool stops = command->kind == REQUEST(STOP);
     bool changed = (stops || command->kind == REQUEST(START)) && service->stopped != stops;
+    /* The stop would count as a failure, whose rollback removes a service that is new. */
+    const struct change *change = state_change(state, command->name);
+    if (stops && change != NULL && change->before == NULL)
+        deployments_note_write(state, command->name);
     if (changed) {
         struct service_record *next = service_copy(service);
         next->stopped = stops;

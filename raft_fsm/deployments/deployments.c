@@ -545,7 +545,7 @@ static void note_foreign_write(const struct state *state, struct deployment *dep
     string_set(&deployment->head->superseded_by, "request");
 }
 
-void deployments_note_removal(struct state *state, const char *service)
+void deployments_note_write(struct state *state, const char *service)
 {
     const struct change *change = state_change(state, service);
     if (change != NULL) note_foreign_write(state, change_edit(state, change)->deployment, service);

@@ -69,8 +69,8 @@ bool child_has_quit(const struct state *state, const struct child_record *child)
 /* Before a child's record is replaced; one of the two is NULL if it is created or removed. */
 void deployments_note_child(struct state *state, const struct child_record *old,
                             const struct child_record *next);
-/* Before a service's record is removed. */
-void deployments_note_removal(struct state *state, const char *service);
+/* Has the active deployment of a service aborted, unless that is the one that is acting. */
+void deployments_note_write(struct state *state, const char *service);
 
 /* deployment_snapshot.c. `children` are those of the same snapshot, and are restored first. The
  * other two return what is wrong, or NULL. */

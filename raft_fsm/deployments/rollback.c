@@ -54,8 +54,8 @@ static struct change *change_of(struct returning *returning, const char *name,
 static void return_to(const struct state *state, struct change *change, const struct spec *undone,
                       const struct spec *spec, uint64_t number)
 {
-    struct spec *target =
-        spec != NULL ? workload_return_spec(state, change->name, undone, spec, number) : NULL;
+    struct spec_return request = {change->name, undone, spec, number, .failed = 0};
+    struct spec *target = spec != NULL ? workload_return_spec(state, &request) : NULL;
     spec_unref(change->target);
     change->target = target;
     change->returns_to = number;
@@ -195,6 +195,11 @@ static bool check_is_latest(const struct state *state, const struct change *chan
 struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
                                           const Brood__Pace *pace, struct fault *fault)
 {
+    if (ended->head->kind == DEPLOYMENT_KIND(SCALE)) {
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "%s has only changed a count; 'brood scale' changes it back", ended->head->id);
+        return NULL;
+    }
     if (!check_has_past(ended, fault)) return NULL;
     for (size_t i = 0; i < ended->change_count; i++)
         if (!change_is_job(&ended->changes[i]) &&
@@ -270,6 +275,16 @@ struct deployment *rollback_to_deployment(const struct state *state, const struc
 
 /* ---------------------------------------------------- one service or child */
 
+/* The newest generation of another release that ran well; 0 if there is none. */
+static uint64_t rolled_back_revision(const GArray *list)
+{
+    const struct generation *all = &g_array_index(list, struct generation, 0);
+    for (guint i = 1; i < list->len; i++)
+        if (all[i].lineage.ran_well && !spec_is_same_release(all[i].spec, all[0].spec))
+            return all[i].number;
+    return 0;
+}
+
 static const struct generation *
 choose_generation(const GArray *list, const Brood__ServiceRequest *request, struct fault *fault)
 {
@@ -281,6 +296,11 @@ choose_generation(const GArray *list, const Brood__ServiceRequest *request, stru
                   "revision %" G_GUINT64_FORMAT " of '%s' is not kept; 'brood history %s' lists "
                   "those that are",
                   request->revision, request->name, request->name);
+    } else if (chosen == NULL && rolled_back_revision(list) != 0) {
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "the earlier revisions of '%s' that ran well have been rolled back; 'brood "
+                  "rollback %s --to %" G_GUINT64_FORMAT "' returns to the last of them",
+                  request->name, request->name, rolled_back_revision(list));
     } else if (chosen == NULL) {
         fault_set(fault, FAULT_CONFLICT, "",
                   "no earlier revision of '%s' is known to have run well; choose one from 'brood "

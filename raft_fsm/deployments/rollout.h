@@ -117,6 +117,8 @@ enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step
 enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child);
 void pacer_close(struct pacer *pacer);
+/* Does the deployment have canaries, and has it not been promoted yet? */
+bool needs_canaries(const Brood__Deployment *head);
 /* Must a surge replica pass before this step may touch its child? */
 bool step_needs_surge(const struct step *step, const struct child_record *child);
 /* What that replica runs. A restart keeps the child's spec, even if it is outdated. Borrowed. */

@@ -20,7 +20,7 @@ struct order_decision {
 struct tally {
     size_t replacing; /* creations and updates that have not ended, other than stranded ones */
     size_t canaries;  /* children that have been given the target, and should run it */
-    bool has_failed;  /* a creation or an update has */
+    bool has_failed;  /* a replica that is to stay has */
     bool disrupts;    /* it replaces processes */
     bool is_ordered;  /* `order` has been worked out */
     struct order_decision order;
@@ -184,6 +184,8 @@ bool step_needs_surge(const struct step *step, const struct child_record *child)
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
     message_autofree Brood__ChildSpec *target = spec_unpack(step_surge_spec(step, child));
+    /* Its start would hand the directories that the two share to another user. */
+    if (target->n_directories > 0 && g_strcmp0(now->user, target->user) != 0) return false;
     return (step->action == STEP_ACTION(RESTART) || spec_needs_restart(now, target)) &&
            surge_obstacle(step->name, target) == NULL;
 }
@@ -201,11 +203,15 @@ static enum pacer_decision check_surge(struct pacer *pacer, const struct step *s
 
 /* ----------------------------------------------------------------- canaries */
 
+bool needs_canaries(const Brood__Deployment *head)
+{
+    return head->update->canary > 0 && !head->promoted && !head->rolling_back &&
+           head->kind == DEPLOYMENT_KIND(APPLY);
+}
+
 static bool is_on_trial(const struct pacer *pacer, const struct step *step)
 {
-    const Brood__Deployment *head = pacer->deployment->head;
-    if (head->update->canary == 0 || head->promoted || head->rolling_back ||
-        head->kind != DEPLOYMENT_KIND(APPLY) || step_service(step) == NULL ||
+    if (!needs_canaries(pacer->deployment->head) || step_service(step) == NULL ||
         step->action == STEP_ACTION(DELETE))
         return false;
     const struct child_record *child = state_child(pacer->state, step->name);
@@ -256,7 +262,8 @@ static void count_step(struct pacer *pacer, const struct step *step)
     pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
     pacer->failed = pacer->failed || step->state == STEP(FAILED);
     tally->replacing += replaces && (waits || begun);
-    tally->has_failed = tally->has_failed || (replaces && step->state == STEP(FAILED));
+    tally->has_failed =
+        tally->has_failed || (step->action != STEP_ACTION(DELETE) && step->state == STEP(FAILED));
     tally->disrupts = tally->disrupts || step->disrupts;
     tally->canaries += is_on_trial(pacer, step) && !would_add_canary(pacer, step);
 }
@@ -315,6 +322,10 @@ static enum pacer_decision may_delete(struct pacer *pacer, const struct step *st
         return PACER_GO;
     const struct tally *tally = tally_of(pacer, step->change);
     if (tally->has_failed) return PACER_NEVER;
+    if (tally->disrupts && needs_canaries(deployment->head)) {
+        pacer->needs_promotion = true;
+        return PACER_WAIT;
+    }
     if (tally->replacing > 0) return PACER_WAIT;
     return check_budget(pacer, step, child,
                         deployment->gradual ? deployment->head->update->max_parallel : 1);

@@ -151,9 +151,10 @@ static void derive_wanted(struct derivation *derivation, const char *name,
     if (child != NULL && child->removing) child = NULL;
     if (is_foreign(derivation, name, child)) return;
     const struct step *former = take_former(derivation, name);
-    bool leads_there = former != NULL && !derivation->retargets &&
-                       former->action != STEP_ACTION(DELETE) &&
-                       (child != NULL || former->state == STEP(WAITING));
+    bool leads_there =
+        former != NULL && !derivation->retargets && former->action != STEP_ACTION(DELETE) &&
+        (former->state == STEP(WAITING) ? (child == NULL) == (former->action == STEP_ACTION(CREATE))
+                                        : child != NULL);
     struct step step = {.name = (char *)name};
     if (leads_there && !derivation->reverses) {
         append(derivation, former);
@@ -326,11 +327,15 @@ void change_amend(struct state *state, struct change *change, const struct spec 
 
 static void reverse_change(struct replacement *replacement, struct change *change)
 {
+    const Brood__Deployment *head = change->deployment->head;
+    struct spec_return request = {change->name, change->target, change->before,
+                                  change->revision_before, .failed = 0};
+    /* A service's secret that joined the rollout may be what broke it. A child's own was written
+     * by a PUT, which has been acknowledged. */
+    if (head->n_failing > 0 && change->target != NULL && change->target->service != NULL)
+        request.failed = head->create_index;
     struct spec *target =
-        change->before != NULL
-            ? workload_return_spec(replacement->state, change->name, change->target, change->before,
-                                   change->revision_before)
-            : NULL;
+        change->before != NULL ? workload_return_spec(replacement->state, &request) : NULL;
     change->count = change->count_before;
     change->returns_to = change->revision_before;
     change->adopts = false;

@@ -122,18 +122,31 @@ struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *fro
     return spec_new(message);
 }
 
-struct spec *workload_return_spec(const struct state *state, const char *name,
-                                  const struct spec *undone, const struct spec *spec,
-                                  uint64_t number)
+/* Do the generations after `number` differ from `spec` in nothing but secrets? */
+static bool only_secrets_followed(const GArray *list, const struct spec *spec, uint64_t number)
+{
+    for (guint i = 0; i < list->len; i++) {
+        const struct generation *generation = &g_array_index(list, struct generation, i);
+        if (generation->number > number && !spec_is_same_release(generation->spec, spec))
+            return false;
+    }
+    return true;
+}
+
+struct spec *workload_return_spec(const struct state *state, const struct spec_return *request)
 {
     struct workload workload;
-    struct spec *result = spec_ref(spec);
-    bool undoes_secrets = spec_is_same_release(undone, spec) && !spec_equal(undone, spec);
-    if (undoes_secrets || !state_workload(state, name, &workload)) return result;
+    struct spec *result = spec_ref(request->spec);
+    if (!state_workload(state, request->name, &workload)) return result;
     g_autoptr(GArray) list = history_list(&workload.newest);
+    if (spec_is_same_release(request->undone, result) && !spec_equal(request->undone, result) &&
+        only_secrets_followed(list, result, request->number))
+        return result;
     for (guint i = list->len - 1; i > 0; i--) {
         const struct generation *from = &g_array_index(list, struct generation, i), *to = from - 1;
-        if (to->number <= number || !spec_is_same_release(from->spec, to->spec)) continue;
+        if (to->number <= request->number || !spec_is_same_release(from->spec, to->spec) ||
+            (request->failed != 0 && to->lineage.deployment == request->failed))
+            continue;
         struct spec *next = spec_follow_secrets(result, from->spec, to->spec);
         spec_unref(result);
         result = next;

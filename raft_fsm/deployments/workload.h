@@ -37,11 +37,17 @@ bool spec_is_same_release(const struct spec *a, const struct spec *b);
 /* `spec` with the changes of secrets that lead from `from` to `to`. A new reference. */
 struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *from,
                                  const struct spec *to);
-/* What a return from `undone` to `spec`, once generation `number` of `name`, should run: `spec`
- * with the secrets that were changed on their own since. If secrets are all that the return would
- * change, it changes them. A new reference. */
-struct spec *workload_return_spec(const struct state *state, const char *name,
-                                  const struct spec *undone, const struct spec *spec,
-                                  uint64_t number);
+
+/* A return of a service or child to an earlier spec. */
+struct spec_return {
+    const char *name;
+    const struct spec *undone; /* what is taken back; may be NULL */
+    const struct spec *spec;   /* what it returns to */
+    uint64_t number;           /* the generation that `spec` was */
+    uint64_t failed; /* a deployment whose secrets are taken back too, because it failed; or 0 */
+};
+/* What should run after it: `spec` with the secrets that were changed on their own since. But if
+ * nothing else has changed since, the secrets are what is taken back. A new reference. */
+struct spec *workload_return_spec(const struct state *state, const struct spec_return *request);
 
 #endif

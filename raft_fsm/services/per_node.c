@@ -35,6 +35,7 @@ bool per_node_wants(const struct state *state, const Brood__ChildSpec *spec,
 
 const char *per_node_node_of(const struct state *state, const char *service, const char *replica)
 {
+    if (strlen(replica) <= strlen(service)) return NULL;
     const struct node_record *named = state_node(state, replica + strlen(service) + 1);
     if (named != NULL) return named->name;
     for (struct node_cursor at = {0}; state_next_node(state, &at);) { /* its name was shortened */
@@ -50,14 +51,42 @@ void per_node_touch(struct state *state, const char *node)
         g_tree_insert(state->services->touched_nodes, g_strdup(node), NULL);
 }
 
-/* The deployment creates replicas in its own order, and removes those that a new constraint
- * excludes. But a replica whose node is gone or drained does not wait for it. */
-static void review_during_deployment(struct state *state, const struct change *found,
-                                     const struct child_record *obsolete)
+static void create_replica(struct state *state, const struct service_record *service,
+                           const char *node, const struct change *unpromoted)
 {
-    struct change *change = change_edit(state, found);
-    state->deployments->acting = change->deployment->head->create_index;
-    if (obsolete != NULL) child_remove(state, obsolete);
+    g_autofree char *name = replica_name_on_node(service->name, node);
+    struct spec *spec = unpromoted != NULL ? unpromoted->before : service->spec;
+    struct child_origin origin = {.pinned_node = node,
+                                  .stopped = service->stopped,
+                                  .revision = unpromoted != NULL ? unpromoted->revision_before : 0};
+    if (check_child_room(state, name, spec, &(struct fault){0}))
+        child_create(state, name, spec_ref(spec), &origin);
+}
+
+/* A running deployment creates replicas in its own order, and removes those that a new constraint
+ * excludes. But a node does not wait for a promotion or a paused deployment: it gets the previous
+ * revision meanwhile. Nor does a replica wait whose node is gone or drained. */
+static void review_during_deployment(struct state *state, const struct service_record *service,
+                                     const char *node_name, const struct child_record *replica)
+{
+    const struct node_record *node = state_node(state, node_name);
+    struct change *change = change_edit(state, state_change(state, service->name));
+    const Brood__Deployment *head = change->deployment->head;
+    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(head);
+    bool has_previous = change->before != NULL && change->before->service != NULL &&
+                        !deployment_is_rollback(change->deployment);
+    bool keeps = node_keeps_replica(state, service->name, node);
+    state->deployments->acting = head->create_index;
+    if (replica != NULL && !keeps) {
+        child_remove(state, replica);
+        /* If that was a canary, another replica takes its part. */
+        if (head->awaits_promotion)
+            deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
+    } else if (replica == NULL && keeps && is_held && has_previous) {
+        message_autofree Brood__ChildSpec *previous = spec_unpack(change->before);
+        if (per_node_wants(state, previous, node))
+            create_replica(state, service, node_name, change);
+    }
     change_amend(state, change, change->target, change->count);
     state->deployments->acting = 0;
 }
@@ -74,15 +103,10 @@ static void review(struct state *state, const struct service_record *service, co
     const struct step *step = state_step(state, name);
     bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);
     if (per_node_wants(state, spec, node) ? exists : !exists && !is_planned) return;
-    if (change != NULL) {
-        bool is_obsolete = exists && !node_keeps_replica(state, service->name, node);
-        review_during_deployment(state, change, is_obsolete ? child : NULL);
-    } else if (exists) {
-        child_remove(state, child);
-    } else if (step == NULL && check_child_room(state, name, service->spec, &(struct fault){0})) {
-        child_create(state, name, spec_ref(service->spec),
-                     &(struct child_origin){.pinned_node = node_name, .stopped = service->stopped});
-    }
+    if (step != NULL && step->change != change) return; /* another deployment creates it */
+    if (change != NULL) review_during_deployment(state, service, node_name, exists ? child : NULL);
+    else if (exists) child_remove(state, child);
+    else create_replica(state, service, node_name, NULL);
 }
 
 /* Storing a replica may record that its service ran well, which replaces the service's record. */

@@ -103,7 +103,7 @@ void state_remove_service(struct state *state, const char *name)
     const struct service_record *service = state_service(state, name);
     state->specs_index = state->revision;
     announce(state, service, "removed");
-    deployments_note_removal(state, name);
+    deployments_note_write(state, name);
     blobs_count_service(state->blobs, service, -1);
     g_tree_remove(state->services->per_node, name);
     g_tree_remove(state->services->all, name);

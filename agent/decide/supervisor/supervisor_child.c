@@ -8,6 +8,11 @@
 #include <stdarg.h>
 #include <string.h>
 
+/* A replica in a crash loop must stay up for a while before it counts as ready. Otherwise each of
+ * its attempts would free the availability budget, and let a healthy peer be stopped. */
+#define LOOP_CRASHES 2
+#define LOOP_STABLE_MS 1000
+
 struct child *child_new(const char *name)
 {
     size_t size = strlen(name) + 1;
@@ -120,8 +125,11 @@ bool child_checks_readiness(const struct child *child)
 
 uint64_t child_stable_ms(const struct child *child)
 {
-    const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
-    return ready != NULL && ready->stable_ms > 0 ? (uint64_t)ready->stable_ms : 0;
+    if (child->assignment == NULL) return 0;
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    bool loops = spec->service != NULL && child->history.streak >= LOOP_CRASHES;
+    return (uint64_t)MAX(spec->ready != NULL ? spec->ready->stable_ms : 0,
+                         loops ? LOOP_STABLE_MS : 0);
 }
 
 bool child_is_checked(const struct child *child)

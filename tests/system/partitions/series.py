@@ -297,15 +297,9 @@ def random_round(cluster, number, dice, seconds):
             f"/v1/children?stale&min_index={index}&prefix=round{number}-&limit=1", server=server
         )
         expect_equal(found.status, 200, f"server {server} at revision {index}")
-    cluster.api(
-        "POST",
-        "/v1/apply",
-        {
-            "supervisor": "default",
-            "prune": True,
-            "children": [child["spec"] for child in cluster.places().values()],
-        },
-    )
+    service = cluster.api("GET", "/v1/services/w")
+    entry = {**service["spec"], "count": service["count"]}
+    cluster.api("POST", "/v1/apply", {"supervisor": "default", "prune": True, "children": [entry]})
     return rows, len(writer.acknowledged)
 
 

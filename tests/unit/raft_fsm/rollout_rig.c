@@ -42,7 +42,9 @@ void bring_up(const char *name)
     if (state_child(state, name)->want_down)
         ask(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
     if (state_child(state, name) == NULL) return;
-    if (state_child(state, name)->node == NULL) ask(assign(state, name, "n1"));
+    const char *pinned = state_child(state, name)->rare->pinned_node;
+    if (state_child(state, name)->node == NULL)
+        ask(assign(state, name, pinned != NULL ? pinned : "n1"));
     if (state_child(state, name)->incarnation == 0)
         ask(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
 }

@@ -694,6 +694,87 @@ START_TEST(a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since
 }
 END_TEST
 
+START_TEST(a_repeated_rollback_does_not_bring_a_secret_back)
+{
+    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'leaked'}}"));
+    deploy(release(2, ""));
+    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"));
+    deploy(WEB("'rollback','revision':2")), deploy(WEB("'rollback','revision':2"));
+    expect_children("web-0=1new web-1=1new web-2=1new");
+}
+END_TEST
+
+START_TEST(a_secret_that_joins_a_release_is_taken_back_only_if_that_fails)
+{
+    DO(release(2, ""));
+    DO(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"));
+    bring_up("web-0");
+    if (_i == 0) crash("web-0");
+    else DO(WEB("'rollback'"));
+    settle();
+    expect_children(_i == 0 ? "web-0=1 web-1=1 web-2=1" : "web-0=1new web-1=1new web-2=1new");
+}
+END_TEST
+
+START_TEST(a_replica_that_has_failed_does_not_let_a_surplus_one_go_when_it_is_up_for_a_moment)
+{
+    crash("web-0");
+    DO(WEB("'scale','count':1"));
+    crash("web-0");
+    DO(report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false));
+    expect_children("web-0=1 web-1=1");
+}
+END_TEST
+
+START_TEST(only_a_count_of_zero_removes_every_replica_that_serves)
+{
+    DO(CHILD("web-0", STOP));
+    REFUSED(WEB("'scale','count':1"), CONFLICT);
+    REFUSED(web_with(1, "'count':'per_node','placement':{'require':['zone == none']}"), CONFLICT);
+    deploy(WEB("'scale','count':0"));
+    REFUSED(deployment_request(current, REQUEST(ROLLBACK)), CONFLICT);
+}
+END_TEST
+
+START_TEST(the_old_replicas_that_a_lower_count_removes_wait_for_the_promotion)
+{
+    DO(apply_manifest("{'supervisor':'shop','update':{'canary':1},'children':["
+                      "{'name':'web','count':1,'command':['2']}]}"));
+    settle();
+    EXPECT("paused: 2/done 1/waiting 1/waiting");
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(a_per_node_service_keeps_a_canary_and_its_replicas_while_it_awaits_promotion)
+{
+    DO(register_node("a", "a", "boot"));
+    DO(register_node("o", "o", "boot"));
+    for (int i = 1; i <= 2; i++) {
+        DO(apply_manifest("{'update':{'canary':1},'children':["
+                          "{'name':'log','count':'per_node','command':['%d']}]}",
+                          i));
+        settle();
+    }
+    EXPECT("paused: 2/done 1/waiting 1/waiting");
+    DO(NODE("a", LOST));
+    settle();
+    DO(register_node("a", "a", "boot"));
+    EXPECT("paused: 1/waiting 2/done 1/waiting");
+    ck_assert_uint_eq(state_child(state, "log-a")->lineage.revision, 1);
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+    EXPECT("succeeded: 2/done 2/done 2/done");
+}
+END_TEST
+
+START_TEST(stopping_a_service_during_its_first_rollout_does_not_remove_it)
+{
+    DO(apply_manifest("{'update':{},'children':[{'name':'new','count':1,'command':['1']}]}"));
+    DO(service_request("{'name':'new','kind':'stop'}"));
+    ck_assert(g_str_has_prefix(picture(), "aborted") && state_service(state, "new")->stopped);
+}
+END_TEST
+
 Suite *suite_services(void)
 {
     Suite *suite = suite_create("services");
@@ -750,6 +831,16 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_restart_does_not_serve_what_was_aborted_from_a_surge_replica);
     tcase_add_test(tests, a_stopped_service_is_still_stopped_when_a_rollback_creates_it_again);
     tcase_add_test(tests, a_rollback_does_not_stop_replicas_of_a_service_that_was_started_since);
+    tcase_add_test(tests, a_repeated_rollback_does_not_bring_a_secret_back);
+    tcase_add_loop_test(tests, a_secret_that_joins_a_release_is_taken_back_only_if_that_fails, 0,
+                        2);
+    tcase_add_test(
+        tests, a_replica_that_has_failed_does_not_let_a_surplus_one_go_when_it_is_up_for_a_moment);
+    tcase_add_test(tests, only_a_count_of_zero_removes_every_replica_that_serves);
+    tcase_add_test(tests, the_old_replicas_that_a_lower_count_removes_wait_for_the_promotion);
+    tcase_add_test(tests,
+                   a_per_node_service_keeps_a_canary_and_its_replicas_while_it_awaits_promotion);
+    tcase_add_test(tests, stopping_a_service_during_its_first_rollout_does_not_remove_it);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -184,6 +184,8 @@ static bool set_spec(Brood__ChildSpec *spec, const char *key, const char *value)
         SET(limit_of(spec), within_ms, number);
     } else if (strcmp(key, "stable") == 0) {
         SET(ready_of(spec), stable_ms, number);
+    } else if (strcmp(key, "service") == 0) {
+        spec->service = g_strdup(value);
     } else if (strcmp(key, "ready") == 0) {
         SET(ready_of(spec), type,
             strcmp(value, "notify") == 0 ? BROOD__READY__TYPE__NOTIFY : BROOD__READY__TYPE__EXEC);

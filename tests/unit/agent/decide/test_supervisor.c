@@ -264,6 +264,19 @@ START_TEST(a_child_is_ready_only_after_it_has_been_stable)
 }
 END_TEST
 
+START_TEST(a_replica_in_a_crash_loop_is_ready_only_after_a_second)
+{
+    at(s, 0), want_up(s, "web-0 service=web"), started(s, "web-0", 7);
+    exited(s, "web-0", 1), started(s, "web-0", 8);
+    ck_assert(status_of(s, "web-0")->ready);
+    exited(s, "web-0", 1);
+    at(s, 200), timer(s), started(s, "web-0", 9);
+    ck_assert(!status_of(s, "web-0")->ready);
+    at(s, 1200), timer(s);
+    ck_assert(status_of(s, "web-0")->ready);
+}
+END_TEST
+
 START_TEST(a_child_that_ends_before_it_is_stable_never_ran)
 {
     at(s, 0), want_up(s, "web stable=300"), started(s, "web", 7);
@@ -428,6 +441,7 @@ Suite *suite_supervisor(void)
     tcase_add_test(life, a_passing_failure_to_start_is_tried_again_within_the_budget);
     tcase_add_test(life, a_start_that_nobody_was_asked_for_uses_no_incarnation);
     tcase_add_test(life, a_child_is_ready_only_after_it_has_been_stable);
+    tcase_add_test(life, a_replica_in_a_crash_loop_is_ready_only_after_a_second);
     tcase_add_test(life, a_child_that_ends_before_it_is_stable_never_ran);
     tcase_add_test(life, news_of_another_process_change_nothing);
     tcase_add_test(life, thousands_of_children_each_step_touches_one);
