@@ -115,7 +115,7 @@ static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condi
     uint64_t end_ms = clock_boot_ms() + (uint64_t)hook->timeout_ms;
     runner_spawn(runner, hook);
     while (task->pid > 0) {
-        if (!may_continue(runner)) return g_strdup("it was cut short by the child's end");
+        if (!may_continue(runner)) return g_strdup("it was interrupted because the child ended");
         if (runner_wait(runner, end_ms)) continue;
         task_signal(task, SIGSTOP); /* or a script would go on with its next line */
         descendants_signal(task->pid, SIGKILL);
