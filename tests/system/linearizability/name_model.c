@@ -96,7 +96,14 @@ static bool condition_holds(struct name_state *state, const struct operation *op
 static enum outcome put(struct name_state *state, const struct operation *operation)
 {
     if (!condition_holds(state, operation)) return OUTCOME_PRECONDITION;
-    if (state->removing) return OUTCOME_REMOVING;
+    if (state->removing) { /* the new child takes over the assignment that is ending */
+        state->modify += 1;
+        state->removing = false;
+        state->running = true;
+        state->value = operation->value;
+        if (state->generation != UNKNOWN) state->generation += 1;
+        return OUTCOME_CREATED;
+    }
     if (!state->exists) {
         become_absent(state);
         state->modify += 1;

@@ -59,11 +59,15 @@ static const struct written linearizable[] = {
     {"a removal takes a while, and then the name is free",
      "a 1 10 20 put value=x => created\n"
      "a 1 30 40 delete => accepted\n"
-     "a 2 50 60 put value=y => removing value=x desired=stopped\n"
+     "a 2 50 60 start => removing value=x desired=stopped\n"
      "a 2 70 80 get => found value=x desired=stopped\n"
      "a 1 90 99 delete => accepted\n"
      "a 2 100 110 get => missing\n"
      "a 2 120 130 put value=y => created generation=1\n"},
+    {"a name that is being removed is created again",
+     "a 1 10 20 put value=x => created\n"
+     "a 1 30 40 delete => accepted\n"
+     "a 2 50 60 create value=x => created generation=2 desired=running\n"},
     {"stopped and started", "a 1 10 20 create value=x => created desired=running\n"
                             "a 1 30 40 stop => done desired=stopped generation=1\n"
                             "a 2 50 60 put value=y => updated desired=stopped generation=2\n"
@@ -150,6 +154,7 @@ static const struct written not_linearizable[] = {
     {"a token of the name's earlier life", "a 1 10 20 put value=x => created\n"
                                            "a 1 30 40 check fence=9 => current fence=9\n"
                                            "a 1 50 60 delete => accepted\n"
+                                           "a 1 62 68 get => missing\n"
                                            "a 1 70 80 create value=y => created\n"
                                            "a 2 90 95 check fence=9 => current fence=9\n"},
     {"no token at all is current", "a 1 10 20 put value=x => created\n"
