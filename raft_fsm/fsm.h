@@ -16,14 +16,14 @@ struct apply_result {
     struct token_record *token;
     struct supervisor_record *supervisor;
     struct service_record *service; /* after a ServiceRequest, unless it has been removed */
-    struct name_record *name; /* of something that brood does not run */
+    struct name_record *name;       /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
     Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
     /* Apply manifest: Brood__PlanStep *; freed with the result. */
     GPtrArray *plan;
-    /* Apply manifest: char *, services and children that it omits but does not prune, LIMIT_MANIFEST_CHILDREN at
-     * most; freed with the result. */
+    /* Apply manifest: char *, services and children that it omits but does not prune,
+     * LIMIT_MANIFEST_CHILDREN at most; freed with the result. */
     GPtrArray *left_over;
     uint64_t plan_id;    /* Apply manifest: changes whenever the plan does */
     uint64_t deployment; /* the number of the one that was made, joined or requested; 0: none */

@@ -136,9 +136,10 @@ void rollout_catch_interrupts(const char *ids)
 {
     static const int signals[] = {SIGINT, SIGTERM};
     struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, before;
-    g_autofree char *previous = interrupt_message; /* freed once the handler cannot see it */
+    char *previous = interrupt_message;
     interrupt_message = g_strdup_printf(
         "\nbrood: the rollout goes on; to keep watching: brood deployments watch %s\n", ids);
+    g_free(previous); /* now that the handler cannot see it */
     for (size_t i = 0; i < G_N_ELEMENTS(signals); i++) {
         sigaction(signals[i], NULL, &before);
         if (before.sa_handler != SIG_IGN) sigaction(signals[i], &action, NULL);

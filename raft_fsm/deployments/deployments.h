@@ -74,8 +74,7 @@ struct deployment {
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
-    bool
-        gradual; /* all but an apply without `update`, `after` or `start_first`, and its rollback */
+    bool gradual; /* false for an apply that changes everything at once, and for its rollback */
     bool changed; /* visibly, in the command under way */
 };
 

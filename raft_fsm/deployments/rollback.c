@@ -40,8 +40,7 @@ static struct change *change_of(struct returning *returning, const char *name,
     }
     if (workload.service != NULL) {
         change.count = workload.service->count;
-        /* The service goes with a deployment that was removing it, when this one supersedes that.
-         */
+        /* Superseding a deployment that was removing the service may remove its record. */
         change.update_before = workload.service->update;
     }
     change.count_before = change.count;

@@ -11,7 +11,7 @@
 enum absence {
     ABSENCE_COUNTS,   /* it uses up a place of the budget */
     ABSENCE_IGNORED,  /* nothing waits for it */
-    ABSENCE_STRANDED, /* waiting cannot help: it uses no place, but the last peer that serves stays */
+    ABSENCE_STRANDED, /* it uses no place, but the last peer that serves must stay */
 };
 typedef enum absence (*absence_judge)(const struct child_record *peer, void *data);
 

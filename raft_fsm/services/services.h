@@ -13,11 +13,11 @@
 /* Immutable once stored, like the other records. */
 struct service_record {
     gatomicrefcount references;
-    const char *name;       /* inside `spec` */
-    struct spec *spec;      /* the template of the newest revision */
-    uint64_t revision;      /* from 1 */
-    struct lineage lineage; /* its earlier revisions: see history.h */
-    int32_t count;          /* or COUNT_PER_NODE */
+    const char *name;            /* inside `spec` */
+    struct spec *spec;           /* the template of the newest revision */
+    uint64_t revision;           /* from 1 */
+    struct lineage lineage;      /* its earlier revisions: see history.h */
+    int32_t count;               /* or COUNT_PER_NODE */
     Brood__UpdatePolicy *update; /* NULL: its manifest has none */
     bool start_first;
     bool stopped; /* by an operator, so that new replicas are stopped too */

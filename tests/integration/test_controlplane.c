@@ -4,6 +4,7 @@
 #include "base/message.h"
 #include "model/limits.h"
 #include "tests/integration/controlplane_rig.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <check.h>
 #include <stdlib.h>
@@ -137,7 +138,7 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
         ck_assert_int_eq(propose(&world, register_node(nodes[i], nodes[i], "boot")), FAULT_NONE);
     ck_assert_int_eq(propose(&world, apply_children("child", CHILDREN)), FAULT_NONE);
     unsigned placed = 0;
-    for (unsigned tries = 0; tries < 1000 && placed < CHILDREN; tries++) {
+    for (unsigned tries = 0; tries < TEST_TIMEOUT_MS / 10 && placed < CHILDREN; tries++) {
         placed = 0;
         state_each_child(shared_state_read(world.plane->state), NULL, is_placed, &placed);
         shared_state_done(world.plane->state);

@@ -98,10 +98,11 @@ static pid_t read_pid(const char *path)
 START_TEST(what_a_command_has_started_ends_with_it)
 {
     g_autofree char *path = g_build_filename(directory, "helper", NULL);
-    g_autofree char *text =
-        g_strdup_printf("setsid sh -c 'echo $$ >%s.new; mv %s.new %s; exec sleep 600' & "
-                        "until test -e %s; do sleep 0.01; done; %s",
-                        path, path, path, path, _i == 0 ? "exit 4" : "sleep 600");
+    /* Only the first check starts a helper: a later one would write while the folder is removed. */
+    g_autofree char *text = g_strdup_printf(
+        "test -e %s || setsid sh -c 'echo $$ >%s.new; mv %s.new %s; exec sleep 600' & "
+        "until test -e %s; do sleep 0.01; done; %s",
+        path, path, path, path, path, _i == 0 ? "exit 4" : "sleep 600");
     char *leaving[] = {(char[]){"/bin/sh"}, (char[]){"-c"}, text};
     run_command(leaving, G_N_ELEMENTS(leaving), 3000);
     health.failures = 1000;

@@ -157,7 +157,8 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
     wait_until(
         "web-0 has recovered",
         lambda: len(cluster.starts("web-0")) == 5
-        and cluster.child("web-0")["pid"] == cluster.starts("web-0")[-1][2],
+        and cluster.child("web-0")["pid"] == cluster.starts("web-0")[-1][2]
+        and cluster.child("web-0")["ready"],
         20 * cluster.slow,
     )
     expect_equal(releases(cluster), ["4", "2", "2"], "while it is paused")
