@@ -155,7 +155,7 @@ static enum absence judge_absence(const struct child_record *peer, void *data)
 {
     const struct pacer *pacer = data;
     const struct step *its = own_step(pacer, peer->name);
-    if (its != NULL && (its->action == STEP_ACTION(DELETE) ||
+    if (its != NULL && ((its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED)) ||
                         (its->state == STEP(FAILED) && its->action != STEP_ACTION(NONE)) ||
                         (!pacer->moving && is_held(pacer, its))))
         return ABSENCE_IGNORED;
@@ -163,9 +163,10 @@ static enum absence judge_absence(const struct child_record *peer, void *data)
         return pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts
                    ? ABSENCE_IGNORED
                    : ABSENCE_COUNTS;
-    if (!g_hash_table_contains(pacer->stranded, its) && !is_stranded(pacer->state, peer))
-        return ABSENCE_COUNTS;
-    return deployment_is_rollback(pacer->deployment) ? ABSENCE_IGNORED : ABSENCE_STRANDED;
+    bool returns = deployment_is_rollback(pacer->deployment);
+    if (g_hash_table_contains(pacer->stranded, its) || is_stranded(pacer->state, peer))
+        return returns ? ABSENCE_IGNORED : ABSENCE_STRANDED;
+    return peer->no_node_fits && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
 }
 
 /* ----------------------------------------------------------- surge replicas */

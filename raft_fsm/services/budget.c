@@ -43,7 +43,8 @@ static bool count_peer(const struct child_record *peer, void *data)
     if (!child_is_missed(peer) || peer->rare->surge || is_surplus(budget->state, peer)) return true;
     enum absence absence =
         budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
-    if (absence == ABSENCE_COUNTS) add_missed(peers, peer->name);
+    if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
+    peers->stranded += absence == ABSENCE_UNPLACED;
     if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
         g_strlcpy(peers->awaited, peer->name, sizeof peers->awaited);
     return true;

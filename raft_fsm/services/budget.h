@@ -12,6 +12,7 @@ enum absence {
     ABSENCE_COUNTS,   /* it uses up a place of the budget */
     ABSENCE_IGNORED,  /* nothing waits for it */
     ABSENCE_STRANDED, /* it uses no place, but the last peer that serves must stay */
+    ABSENCE_UNPLACED, /* it uses up a place, and the last peer that serves must stay too */
 };
 typedef enum absence (*absence_judge)(const struct child_record *peer, void *data);
 

@@ -775,6 +775,16 @@ START_TEST(stopping_a_service_during_its_first_rollout_does_not_remove_it)
 }
 END_TEST
 
+START_TEST(a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget)
+{
+    DO(web_with(2, "'count':2"));
+    pass("web-0"), bring_up("web-1");
+    DO(WEB("'rollback'"));
+    crash("web-2"), pass("web-0");
+    ck_assert(!state_child(state, "web-1")->want_down);
+}
+END_TEST
+
 Suite *suite_services(void)
 {
     Suite *suite = suite_create("services");
@@ -841,6 +851,7 @@ Suite *suite_services(void)
     tcase_add_test(tests,
                    a_per_node_service_keeps_a_canary_and_its_replicas_while_it_awaits_promotion);
     tcase_add_test(tests, stopping_a_service_during_its_first_rollout_does_not_remove_it);
+    tcase_add_test(tests, a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget);
     suite_add_tcase(suite, tests);
     return suite;
 }
