@@ -292,7 +292,11 @@ static void check_stop(const struct state *state, const GArray *stops, const str
                    who, child->name, peers.missing, stop->limit);
     /* A rollback may stop the last one, which serves the release that is to go. */
     bool returns = change != NULL && deployment_is_rollback(change->deployment);
-    bool is_needed = (peers.stranded > 0 && !returns) || (is_surplus && peers.missing > 0);
+    /* So may a move that the step has only followed, if its own budget covers the stranded too. */
+    bool is_move = stop->may_be_move &&
+                   peers.missing + peers.stranded + !is_surplus <= limit_of_service(stop->service);
+    bool is_needed =
+        (peers.stranded > 0 && !returns && !is_move) || (is_surplus && peers.missing > 0);
     if (is_needed && peers.serving == 0 && !has_stand_in(state, child))
         world_fail("%s stops %s, the last replica that serves", who, child->name);
     if (peers.stranded > 0) coverage_count(COVERED_STOP_BESIDE_STRANDED);
