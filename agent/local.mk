@@ -73,4 +73,6 @@ agent_libagent_a_SOURCES = \
 	agent/store/store.c agent/store/store.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += warden/kernel/spawn.c
+# The agent and the runner read the kernel's files as the warden does.
+agent_libagent_a_SOURCES += warden/kernel/kernel_files.c warden/kernel/node_memory.c warden/kernel/own_cgroup.c
 AGENT_LIBS = agent/libagent.a $(HTTP_SERVE_LIBS) $(CLIENT_LIBS) $(NETTLE_LIBS)

@@ -8,6 +8,5 @@ brood_runner_SOURCES = \
 	runner/program.h \
 	runner/runner.c runner/runner.h \
 	runner/sandbox.c \
-	runner/exec_context.c runner/exec_context.h \
-	warden/kernel/kernel_files.c
+	runner/exec_context.c runner/exec_context.h
 brood_runner_LDADD = agent/libagent.a model/libmodel.a $(BASE_LIBS)

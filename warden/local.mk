@@ -24,5 +24,7 @@ WARDEN_SOURCES = base/log/log_format.c base/log/trace.c libbrood/notify.c libbro
 	warden/kernel/limits.c warden/kernel/limits.h \
 	warden/kernel/members.c warden/kernel/members.h \
 	warden/kernel/memory_lock.c warden/kernel/memory_lock.h \
+	warden/kernel/node_memory.c warden/kernel/node_memory.h \
+	warden/kernel/own_cgroup.c warden/kernel/own_cgroup.h \
 	warden/kernel/spawn.c warden/kernel/spawn.h
 brood_warden_LDFLAGS = $(AM_LDFLAGS) $(STATIC_LDFLAGS)

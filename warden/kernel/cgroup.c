@@ -1,5 +1,6 @@
 #include "warden/kernel/cgroup.h"
 #include "warden/kernel/kernel_files.h"
+#include "warden/kernel/own_cgroup.h"
 #include "warden/kernel/spawn.h"
 #include "warden/warden_log.h"
 #include <errno.h>
@@ -29,67 +30,15 @@ static struct {
 
 /* ---- where we are ---- */
 
-/* Is `word` in a list that is separated by commas or white space? */
-static bool lists(const char *list, const char *word)
-{
-    for (const char *at = list; *at != '\0'; at += strspn(at, ", \n")) {
-        size_t size = strcspn(at, ", \n");
-        if (size == strlen(word) && strncmp(at, word, size) == 0) return true;
-        at += size;
-    }
-    return false;
-}
-
-/* Where the hierarchy is mounted, and which of its directories that mount shows. */
-static bool find_mount(const char *controller, char mount[static PATH_MAX],
-                       char root[static PATH_MAX])
-{
-    struct lines lines;
-    if (!lines_open(&lines, AT_FDCWD, "/proc/self/mountinfo")) return false;
-    char line[3 * PATH_MAX], options[512];
-    bool found = false;
-    while (!found && lines_next(&lines, line, sizeof line)) {
-        const char *type = strstr(line, controller != NULL ? " - cgroup " : " - cgroup2 ");
-        if (type == NULL) continue;
-        if (controller == NULL ||
-            (line_field(type, 3, options, sizeof options) && lists(options, controller)))
-            found = line_field(line, 3, root, PATH_MAX) && line_field(line, 4, mount, PATH_MAX);
-    }
-    lines_close(&lines);
-    return found;
-}
-
-static bool find_own(const char *controller, char own[static PATH_MAX])
-{
-    struct lines lines;
-    char line[PATH_MAX + 256];
-    bool found = false;
-    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
-    while (!found && lines_next(&lines, line, sizeof line)) {
-        char *list = strchr(line, ':');
-        char *path = list != NULL ? strchr(list + 1, ':') : NULL;
-        if (path == NULL || strlen(path + 1) >= PATH_MAX) continue;
-        *path = '\0';
-        found = controller != NULL ? lists(list + 1, controller) : strcmp(line, "0:") == 0;
-        if (found) strcpy(own, path + 1);
-    }
-    lines_close(&lines);
-    return found;
-}
-
 bool cgroup_find_base(const char *controller, const char *id, char *path, size_t size)
 {
-    char mount[PATH_MAX], root[PATH_MAX], own[PATH_MAX];
+    char own[PATH_MAX];
     path[0] = '\0';
-    if (!find_mount(controller, mount, root) || !find_own(controller, own)) return false;
-    const char *below = own;
-    size_t root_size = strlen(root);
-    if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
+    if (own_cgroup_find(controller, own) == 0) return false;
     /* An agent that has replaced its dead warden is in the leaf already. */
     char *last = strrchr(own, '/');
     if (last != NULL && strcmp(last, "/" OWN_LEAF) == 0) *last = '\0';
-    if (strcmp(below, "/") == 0) below = "";
-    if ((size_t)snprintf(path, size, "%s%s/brood.%s", mount, below, id) >= size) path[0] = '\0';
+    if ((size_t)snprintf(path, size, "%s/brood.%s", own, id) >= size) path[0] = '\0';
     return path[0] != '\0';
 }
 
@@ -257,7 +206,7 @@ bool cgroup_enable(const char *controller)
     if (own < 0) return false;
     snprintf(word, sizeof word, "+%s", controller);
     bool enabled = kernel_file_read(own, "cgroup.controllers", offered, sizeof offered) &&
-                   lists(offered, controller);
+                   line_lists(offered, controller);
     if (enabled && !kernel_file_write(own, control, word)) {
         enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
         if (!enabled) log_info("no %s controller below ours: %s", controller, log_why(errno));

@@ -140,3 +140,13 @@ bool line_field(const char *line, unsigned number, char *field, size_t size)
     *(char *)mempcpy(field, line, length) = '\0';
     return true;
 }
+
+bool line_lists(const char *list, const char *word)
+{
+    for (const char *at = list; *at != '\0'; at += strspn(at, ", \n")) {
+        size_t size = strcspn(at, ", \n");
+        if (size == strlen(word) && strncmp(at, word, size) == 0) return true;
+        at += size;
+    }
+    return false;
+}

@@ -33,5 +33,7 @@ void lines_close(struct lines *lines);
 /* Copies a field of a line, counted from 0 and separated by spaces. False if it is missing or too
  * long. sscanf would add a tenth to the warden, all of which is locked in memory. */
 bool line_field(const char *line, unsigned number, char *field, size_t size);
+/* Is `word` in a list that is separated by commas or white space? */
+bool line_lists(const char *list, const char *word);
 
 #endif

@@ -3,7 +3,7 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/warden/test_warden_parts
 tests_unit_warden_test_warden_parts_SOURCES = \
 	tests/unit/warden/test_warden_parts.c \
-	warden/lease_clock.c warden/kernel/kernel_files.c base/log/log_format.c warden/warden_log.c warden/kernel/spawn.c warden/request_check.c warden/process_table.c
+	warden/lease_clock.c warden/kernel/kernel_files.c warden/kernel/node_memory.c warden/kernel/own_cgroup.c base/log/log_format.c warden/warden_log.c warden/kernel/spawn.c warden/request_check.c warden/process_table.c
 tests_unit_warden_test_warden_parts_LDADD = $(CHECK_LIBS)
 
 # Its stops, without processes.

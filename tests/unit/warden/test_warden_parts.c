@@ -2,6 +2,7 @@
 #include "model/limits.h"
 #include "warden/kernel/kernel_files.h"
 #include "warden/kernel/limits.h"
+#include "warden/kernel/node_memory.h"
 #include "warden/kernel/spawn.h"
 #include "warden/lease_clock.h"
 #include "warden/loop.h"
@@ -276,6 +277,17 @@ START_TEST(a_process_that_comes_after_the_lease_is_not_executed)
 }
 END_TEST
 
+START_TEST(the_memory_reserve_suits_small_and_large_nodes)
+{
+    static const uint64_t cases_mib[][2] = {{128, 32}, {1024, 256}, {4096, 384}, {65536, 2304}};
+    for (size_t i = 0; i < sizeof cases_mib / sizeof cases_mib[0]; i++)
+        ck_assert_uint_eq(node_memory_reserve(cases_mib[i][0] << 20), cases_mib[i][1] << 20);
+    uint64_t ram = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    ck_assert_uint_gt(node_memory_for_children(), 0);
+    ck_assert_uint_le(node_memory_for_children(), ram - node_memory_reserve(ram));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("warden parts");
@@ -292,6 +304,7 @@ int main(void)
     tcase_add_test(tests, a_full_table_gives_the_place_of_the_oldest_end);
     tcase_add_test(tests, a_field_of_a_line_is_whole_or_missing);
     tcase_add_test(tests, a_process_that_comes_after_the_lease_is_not_executed);
+    tcase_add_test(tests, the_memory_reserve_suits_small_and_large_nodes);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

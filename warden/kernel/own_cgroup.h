@@ -1,0 +1,13 @@
+/* own_cgroup.h — finds the directory of the calling process's cgroup. libc alone, no allocation. */
+#ifndef BROOD_WARDEN_KERNEL_OWN_CGROUP_H
+#define BROOD_WARDEN_KERNEL_OWN_CGROUP_H
+
+#include <limits.h>
+#include <stddef.h>
+
+/* Writes the absolute path of our cgroup in the v1 hierarchy of `controller` (NULL: in v2). Returns
+ * the length of the mount point with which the path begins, or 0 if that hierarchy is not mounted.
+ */
+size_t own_cgroup_find(const char *controller, char path[static PATH_MAX]);
+
+#endif
