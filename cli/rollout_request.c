@@ -128,7 +128,7 @@ int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *
         if (!api_send(api, &request, &response)) return api_fail(&response);
         const char *id = json_string_or_empty(response.json, "id");
         if (output_is_for_people() && strcmp(id, *ids) != 0)
-            printf("%s %s %s\n", id, restores ? "returns to the release of" : "takes back", *ids);
+            printf("%s %s %s\n", id, restores ? "returns to the release of" : "rolls back", *ids);
         cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     }
     return follow(api, deployments, strcmp(action, "/rollback") == 0, waits);

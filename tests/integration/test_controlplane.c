@@ -26,6 +26,21 @@ static void tear_down(void)
     world_remove(&world);
 }
 
+static int64_t lease_of_terms_ms(void)
+{
+    int64_t lease_ms = state_lease_terms(shared_state_read(world.plane->state))->lease_ms;
+    shared_state_done(world.plane->state);
+    return lease_ms;
+}
+
+/* Makes the lease longer than any test takes. */
+static void lengthen_lease(void)
+{
+    ck_assert_int_eq(propose(&world, put_settings("{'lease_ms':300000}")), FAULT_NONE);
+    while (lease_of_terms_ms() != 300000)
+        g_usleep(10000);
+}
+
 /* ------------------------------------------------------- writing and reading */
 
 /* What HTTP threads do besides writing. */
@@ -134,6 +149,8 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
 {
     enum { CHILDREN = LIMIT_EVENTS + 808 };
     static const char *const nodes[] = {"n1", "n2", "n3"};
+    /* Nobody renews the leases of these nodes, and they must outlast a slow apply. */
+    lengthen_lease();
     for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
         ck_assert_int_eq(propose(&world, register_node(nodes[i], nodes[i], "boot")), FAULT_NONE);
     ck_assert_int_eq(propose(&world, apply_children("child", CHILDREN)), FAULT_NONE);
@@ -310,20 +327,11 @@ static void *run_renewals(void *data)
     return NULL;
 }
 
-static int64_t lease_of_terms_ms(void)
-{
-    int64_t lease_ms = state_lease_terms(shared_state_read(world.plane->state))->lease_ms;
-    shared_state_done(world.plane->state);
-    return lease_ms;
-}
-
 START_TEST(renewals_share_reads_and_write_no_log_entry)
 {
     struct renewer renewers[10];
     /* So long that the node does not turn silent, which would be recorded. */
-    ck_assert_int_eq(propose(&world, put_settings("{'lease_ms':300000}")), FAULT_NONE);
-    while (lease_of_terms_ms() != 300000)
-        g_usleep(10000);
+    lengthen_lease();
     uint64_t session = register_n1();
     uint64_t before = settled_commit_index(), began_ms = clock_boot_ms();
     for (int i = 0; i < 10; i++) {

@@ -230,13 +230,15 @@ static void tear_down(void)
     g_free(plane.last_report);
 }
 
+/* Polls, because many conditions are changed by a server's thread, which does not wake the loop. */
 #define UNTIL(condition)                                                                           \
     do {                                                                                           \
         uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS;                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come; heard: %s", #condition,    \
                           hook_log->str);                                                          \
-            uv_run(&loop, UV_RUN_ONCE);                                                            \
+            uv_run(&loop, UV_RUN_NOWAIT);                                                          \
+            g_usleep(1000);                                                                        \
         }                                                                                          \
     } while (0)
 
@@ -334,10 +336,7 @@ START_TEST(the_first_request_still_counts_after_the_second_has_left)
     lease_ms = 80000;
     pair.initial->holds_renewals = pair.other->holds_renewals = true;
     open_session(pair.servers);
-    while (pair.other->first_renewal_ms == 0) { /* no event tells the loop of that */
-        uv_run(&loop, UV_RUN_NOWAIT);
-        g_usleep(10000);
-    }
+    UNTIL(pair.other->first_renewal_ms != 0);
     pair.initial->holds_renewals = false;
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_le(first_lease_end_ms, pair.initial->first_renewal_ms + lease_ms);
