@@ -6,25 +6,16 @@ static const struct {
     const char *code;
     enum exit_code exit_code;
 } of_codes[] = {
-    {"unauthorized", EXIT_DENIED},
-    {"forbidden", EXIT_DENIED},
-    {"not_found", EXIT_NOT_FOUND},
-    {"exists", EXIT_CONFLICT},
-    {"conflict", EXIT_CONFLICT},
-    {"limit", EXIT_CONFLICT},
-    {"ahead", EXIT_CONFLICT},
-    {"precondition", EXIT_CONFLICT},
-    {"no_leader", EXIT_NO_SERVER},
-    {"unavailable", EXIT_NO_SERVER},
-    {"timeout", EXIT_TIMED_OUT},
-    {"invalid", EXIT_FAILED},
-    {"gone", EXIT_FAILED},
-    {"not_allowed", EXIT_FAILED},
-    {"too_large", EXIT_FAILED},
-    {"unsupported", EXIT_FAILED},
-    {"throttled", EXIT_FAILED},
-    {"internal", EXIT_FAILED},
-    {"unknown_outcome", EXIT_FAILED},
+    {"unauthorized", EXIT_DENIED},  {"forbidden", EXIT_DENIED},
+    {"not_found", EXIT_NOT_FOUND},  {"exists", EXIT_CONFLICT},
+    {"conflict", EXIT_CONFLICT},    {"limit", EXIT_CONFLICT},
+    {"ahead", EXIT_CONFLICT},       {"precondition", EXIT_CONFLICT},
+    {"no_leader", EXIT_NO_SERVER},  {"unavailable", EXIT_NO_SERVER},
+    {"timeout", EXIT_TIMED_OUT},    {"invalid", EXIT_FAILED},
+    {"gone", EXIT_FAILED},          {"not_allowed", EXIT_FAILED},
+    {"too_large", EXIT_FAILED},     {"unsupported", EXIT_FAILED},
+    {"wrong_cluster", EXIT_FAILED}, {"throttled", EXIT_FAILED},
+    {"internal", EXIT_FAILED},      {"unknown_outcome", EXIT_FAILED},
 };
 
 static const struct {

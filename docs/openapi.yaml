@@ -2956,7 +2956,7 @@ components:
         title: {"type": "string"}
         status: {"type": "integer"}
         detail: {"type": "string", "description": "A human-readable explanation"}
-        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
+        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter"}
         retryable: {"type": "boolean", "description": "May the same request succeed later?"}
         request_id: {"type": "string"}
@@ -3690,6 +3690,7 @@ components:
         adopt: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
         kill: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
         conflict: {"type": "array", "description": "Like kill, but ask them for their states first", "items": {"$ref": "#/components/schemas/LiveChild"}}
+        cluster_id: {"type": "string", "description": "The agent stores it, and sends it as `X-Brood-Cluster` from then on"}
     LeaseRequest:
       type: object
       required: ["session"]

@@ -25,6 +25,7 @@ static const struct code_facts codes[FAULT_CODES] = {
     [FAULT_PRECONDITION] = {"precondition", 412, false},
     [FAULT_TOO_LARGE] = {"too_large", 413, false},
     [FAULT_UNSUPPORTED] = {"unsupported", 415, false},
+    [FAULT_WRONG_CLUSTER] = {"wrong_cluster", 421, false},
     [FAULT_THROTTLED] = {"throttled", 429, true},
     [FAULT_INTERNAL] = {"internal", 500, false},
     [FAULT_NO_LEADER] = {"no_leader", 503, true},

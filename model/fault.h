@@ -22,6 +22,7 @@ enum fault_code {
     FAULT_PRECONDITION,    /* 412 */
     FAULT_TOO_LARGE,       /* 413 */
     FAULT_UNSUPPORTED,     /* 415 */
+    FAULT_WRONG_CLUSTER,   /* 421 */
     FAULT_THROTTLED,       /* 429 */
     FAULT_INTERNAL,        /* 500 */
     FAULT_NO_LEADER,       /* 503 */

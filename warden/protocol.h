@@ -30,6 +30,17 @@
 #define WARDEN_LEFT_SIZE 96
 #define WARDEN_CHANNEL_FD 3 /* in a child that has a channel: its end of it */
 
+/* Before a reload the warden runs the agent's command line with this option added, and without its
+ * sockets. The program must change nothing, and exit with the code below if it could take the
+ * running agent's place. That is not 0, so that no other program passes by accident. Otherwise it
+ * prints the reason. */
+#define WARDEN_CHECK_OPTION "--check"
+#define WARDEN_CHECK_PASSED 80
+/* A stream socket in the data directory. Each connection requests a reload. The warden responds
+ * with WARDEN_RELOAD_DONE or with the reason of the failure, and closes the connection. */
+#define WARDEN_RELOAD_SOCKET "reload.sock"
+#define WARDEN_RELOAD_DONE "ok"
+
 enum warden_message_kind {
     /* agent → warden */
     WARDEN_START = 1, /* struct warden_start, then its strings */

@@ -16,6 +16,7 @@ static const char *const titles[FAULT_CODES] = {
     [FAULT_PRECONDITION] = "The precondition does not hold",
     [FAULT_TOO_LARGE] = "The request is too large",
     [FAULT_UNSUPPORTED] = "The content type is not supported",
+    [FAULT_WRONG_CLUSTER] = "The server belongs to another cluster",
     [FAULT_THROTTLED] = "Too many requests",
     [FAULT_INTERNAL] = "The server failed",
     [FAULT_NO_LEADER] = "The cluster has no leader at the moment",
