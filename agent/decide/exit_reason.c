@@ -20,7 +20,11 @@ static char *size_text(uint64_t bytes)
 
 static char *out_of_memory(const Brood__ChildSpec *spec, enum warden_oom oom)
 {
-    g_autofree char *limit = size_text(spec->limits != NULL ? spec->limits->memory_bytes : 0);
+    if (spec->limits == NULL || spec->limits->memory_bytes == 0)
+        return g_strdup(oom == WARDEN_OOM_LIMIT
+                            ? "out of memory: its cgroup reached a limit that is not in its spec"
+                            : "out of memory: its node had none left (it has no limit of its own)");
+    g_autofree char *limit = size_text(spec->limits->memory_bytes);
     return oom == WARDEN_OOM_LIMIT
                ? g_strdup_printf("out of memory: limit %s", limit)
                : g_strdup_printf("out of memory: its node had none left (its own limit of %s was "

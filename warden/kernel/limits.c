@@ -2,6 +2,7 @@
 #include "warden/files.h"
 #include "warden/kernel/cgroup.h"
 #include "warden/kernel/kernel_files.h"
+#include "warden/kernel/node_memory.h"
 #include "warden/warden_log.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -26,6 +27,13 @@ static const char *const proofs[WARDEN_RESOURCES] = {[WARDEN_MEMORY] = "memory.l
 
 static bool has_cgroup2[WARDEN_RESOURCES];
 static char bases[WARDEN_RESOURCES][BASE_SIZE]; /* of v1; "": there is none */
+
+static bool write_number(int at, const char *path, uint64_t number)
+{
+    char text[32];
+    snprintf(text, sizeof text, "%llu", (unsigned long long)number);
+    return kernel_file_write(at, path, text);
+}
 
 /* ---- what there is */
 
@@ -57,6 +65,21 @@ static void clear_former(const char *controller)
         log_warning("clear %s: %s", former, log_why(errno));
 }
 
+/* The children then run out of memory within their own cgroup. Otherwise the whole machine would
+ * thrash first, for long enough that the agent loses the lease. */
+static void reserve_memory(void)
+{
+    char path[WARDEN_CGROUP_SIZE + 16];
+    uint64_t bytes = has_cgroup2[WARDEN_MEMORY] ? node_memory_for_children() : 0;
+    snprintf(path, sizeof path, "%s/memory.max", cgroup_path());
+    if (bytes == 0) log_info("no memory is reserved: that needs cgroup v2's memory controller");
+    else if (!write_number(AT_FDCWD, path, bytes))
+        log_warning("no memory is reserved: write %s: %s", path, log_why(errno));
+    else
+        log_info("the children may use %llu MiB of memory together",
+                 (unsigned long long)bytes >> 20);
+}
+
 void limits_open(const char *id)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
@@ -66,6 +89,7 @@ void limits_open(const char *id)
         if (!files_store_path(controllers[i], bases[i]))
             log_warning("store where the limits of %s are: %s", controllers[i], log_why(errno));
     }
+    reserve_memory();
 }
 
 void limits_close(void)
@@ -97,13 +121,6 @@ static enum warden_force choose(enum warden_resource resource, const struct ward
     /* RLIMIT_NPROC counts all processes of the user, and does not apply to root. */
     bool counts = start->set_user && start->uid != 0;
     return resource == WARDEN_PIDS && counts ? WARDEN_RLIMIT : WARDEN_NO_FORCE;
-}
-
-static bool write_number(int at, const char *path, uint64_t number)
-{
-    char text[32];
-    snprintf(text, sizeof text, "%llu", (unsigned long long)number);
-    return kernel_file_write(at, path, text);
 }
 
 static bool set_cgroup2(enum warden_resource resource, uint64_t limit, int cgroup)
@@ -237,13 +254,14 @@ static uint64_t read_number(const struct process *process, const char *file)
 enum warden_oom limits_find_oom(const struct process *process)
 {
     char text[1024];
-    if (process->limits[WARDEN_MEMORY] == WARDEN_CGROUP2) {
+    if (has_cgroup2[WARDEN_MEMORY]) {
         if (!cgroup_read(process, "/memory.events", text, sizeof text) ||
             number_of(text, "oom_kill") == 0) {
             return WARDEN_OOM_NONE;
         }
         return number_of(text, "oom") > 0 ? WARDEN_OOM_LIMIT : WARDEN_OOM_MACHINE;
     }
+    /* In v1, only a child with a limit has a memory cgroup, and so a count, of its own. */
     if (process->limits[WARDEN_MEMORY] != WARDEN_CGROUP1 ||
         !read_cgroup1(process, "/memory.oom_control", text, sizeof text) ||
         number_of(text, "oom_kill") == 0) {

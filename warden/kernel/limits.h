@@ -7,7 +7,8 @@
 #include "warden/protocol.h"
 #include <stdbool.h>
 
-/* Detects the mechanisms, after cgroup_open. `id` names the v1 directories, which are cleared. */
+/* Detects the mechanisms, after cgroup_open, and limits the memory of all children together
+ * (node_memory.h). `id` names the v1 directories, which are cleared. */
 void limits_open(const char *id);
 /* Removes what limits_open made. */
 void limits_close(void);

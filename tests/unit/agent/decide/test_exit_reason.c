@@ -80,6 +80,22 @@ START_TEST(each_end_has_its_class_and_says_what_helps)
 }
 END_TEST
 
+START_TEST(a_child_without_a_limit_can_be_out_of_memory)
+{
+    const Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    struct child_exit exit = {
+        .known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_MACHINE};
+    Brood__ChildStatus__Failure class;
+    g_autofree char *of_node = exit_reason(&spec, &exit, &class);
+    ck_assert_str_eq(of_node, "out of memory: its node had none left (it has no limit of its own)");
+    ck_assert_int_eq(class, BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY);
+    exit.oom = WARDEN_OOM_LIMIT;
+    g_autofree char *of_cgroup = exit_reason(&spec, &exit, &class);
+    ck_assert_str_eq(of_cgroup,
+                     "out of memory: its cgroup reached a limit that is not in its spec");
+}
+END_TEST
+
 START_TEST(limits_are_told_with_what_puts_them_in_force)
 {
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
@@ -103,6 +119,7 @@ Suite *suite_exit_reason(void)
     tcase_set_timeout(ends, 60);
     tcase_add_test(ends, each_end_has_its_class_and_says_what_helps);
     tcase_add_test(ends, limits_are_told_with_what_puts_them_in_force);
+    tcase_add_test(ends, a_child_without_a_limit_can_be_out_of_memory);
     suite_add_tcase(suite, ends);
     return suite;
 }
