@@ -14,7 +14,10 @@
 #include "runner/descendants.h"
 #include "runner/program.h"
 #include "runner/runner.h"
+#include "warden/kernel/kernel_files.h"
+#include "warden/kernel/own_cgroup.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -169,9 +172,23 @@ static bool run_start_hooks(struct runner *runner, const char *list, Brood__Hook
            (why == NULL || fail(runner, BROOD__CHILD_STATUS__FAILURE__HOOK, why));
 }
 
+/* A process's nice value counts only within its cgroup. Between children, the cgroup's weight does.
+ * The file is missing if the node has no cpu controller. */
+static void set_cpu_weight(const Brood__RunnerOrder *order)
+{
+    char cgroup[PATH_MAX];
+    int nice = spec_process(order->spec)->nice;
+    if (nice == 0 || order->weak || own_cgroup_find(NULL, cgroup) == 0) return;
+    g_autofree char *path = g_build_filename(cgroup, "cpu.weight.nice", NULL);
+    g_autofree char *text = g_strdup_printf("%d", nice);
+    if (!kernel_file_write(AT_FDCWD, path, text) && errno != ENOENT)
+        exec_context_log("nice %d has no effect on other children: %s", nice, g_strerror(errno));
+}
+
 static bool prepare(struct runner *runner)
 {
     struct start_failure failure;
+    set_cpu_weight(runner->context.order);
     if (!directories_make(&runner->context, &failure) || !sandbox_make(&runner->context, &failure))
         return fail(runner, failure.class, failure.reason);
     runner->context.is_made = true;
