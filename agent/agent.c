@@ -329,7 +329,8 @@ static char *describe_status(void *data)
                                              .lease = &view.lease,
                                              .terms = note != NULL ? note->terms : NULL,
                                              .vouches = &view.vouches,
-                                             .in_outage = view.in_outage};
+                                             .in_outage = view.in_outage,
+                                             .watchdog = agent->watchdog};
     message_autofree Brood__LocalStatus *status = local_status_new(&input, clock_boot_ms());
     return json_encode_text(&status->base, NULL);
 }

@@ -55,6 +55,7 @@ struct agent {
     struct deadline exit_soon;
     struct deadline save_again;          /* while there are unsaved records */
     struct warden_lease inherited_lease; /* from the previous agent; all zero: none */
+    struct warden_watchdog watchdog;     /* all zero: the warden has not reported it */
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */

@@ -11,8 +11,8 @@
 /* As warden/kernel/cgroup.c names it. */
 static char *entry_of(const struct process_owner *owner)
 {
-    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", owner->ends_with_lease ? "fenced/" : "",
-                           owner->name, owner->epoch, owner->incarnation);
+    return g_strdup_printf("/%s%s.%" PRIu64 ".%u", owner->prefix, owner->name, owner->epoch,
+                           owner->incarnation);
 }
 
 char *process_owner_cgroup(const struct process_owner *owner)
@@ -22,7 +22,7 @@ char *process_owner_cgroup(const struct process_owner *owner)
     return g_strconcat(owner->cgroup, entry, NULL);
 }
 
-/* In "/a/b/brood/fenced/web.812.2/inner" the child's entry is "/fenced/web.812.2". The part before
+/* In "/a/b/brood/fenced@web.812.2/inner" the child's entry is "/fenced@web.812.2". The part before
  * it lacks the mount point, so it must be a suffix of our base path. */
 bool process_owner_has_cgroup(const struct process_owner *owner, const char *path)
 {

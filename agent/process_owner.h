@@ -10,10 +10,10 @@
 
 struct process_owner {
     const char *cgroup; /* where the children's cgroups are made; NULL: there are none */
+    const char *prefix; /* of its cgroup's name: see WARDEN_FENCED_PREFIX */
     const char *name;
     uint64_t epoch;
     uint32_t incarnation;
-    bool ends_with_lease;
     pid_t pid; /* of its main process */
 };
 

@@ -23,7 +23,8 @@ static void on_hello(const struct warden_hello *message, void *data)
     g_autoptr(GError) error = NULL;
     agent->weak = message->weak != 0;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
-    child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup);
+    child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup,
+                            warden_fenced_prefix(message->protocol));
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
     if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)
@@ -257,6 +258,12 @@ static void on_notify(const struct warden_notify *message, int socket, void *dat
     child_checks_attach(agent->checks, &message->identity, socket);
 }
 
+static void on_watchdog(const struct warden_watchdog *message, void *data)
+{
+    struct agent *agent = data;
+    agent->watchdog = *message;
+}
+
 static void on_lost(void *data)
 {
     struct agent *agent = data;
@@ -277,6 +284,7 @@ const struct warden_link_hooks agent_warden_hooks = {
     .unkillable = on_unkillable,
     .output_lost = on_output_lost,
     .notify = on_notify,
+    .watchdog = on_watchdog,
     .lost = on_lost,
 };
 

@@ -114,6 +114,7 @@ static size_t size_of(uint32_t kind)
     case WARDEN_UNKILLABLE: return sizeof(struct warden_unkillable);
     case WARDEN_NOTIFY: return sizeof(struct warden_notify);
     case WARDEN_LOST: return sizeof(struct warden_lost);
+    case WARDEN_WATCHDOG: return sizeof(struct warden_watchdog);
     case WARDEN_READY:
     case WARDEN_PING:
     case WARDEN_FENCED: return sizeof(struct warden_header);
@@ -157,6 +158,7 @@ static void dispatch(struct warden_link *link, const void *message,
     case WARDEN_FENCED: hooks->fenced(hooks->data); break;
     case WARDEN_UNKILLABLE: hooks->unkillable(message, hooks->data); break;
     case WARDEN_LOST: hooks->output_lost(message, hooks->data); break;
+    case WARDEN_WATCHDOG: hooks->watchdog(message, hooks->data); break;
     }
 }
 

@@ -26,6 +26,7 @@ struct warden_link_hooks {
     void (*notify)(const struct warden_notify *message, int socket, void *data);
     void (*output_lost)(const struct warden_lost *message, void *data);
     void (*unkillable)(const struct warden_unkillable *message, void *data);
+    void (*watchdog)(const struct warden_watchdog *message, void *data);
     void (*lost)(void *data); /* the warden has died; nothing can be sent any more */
 };
 

@@ -12,7 +12,7 @@ static struct lease_clock lease;
 static struct warden_lease last_message;
 static bool renewed; /* fence_set_lease has been called */
 /* Reported once for each lease that ends; there is nothing to report before the first. */
-static bool fence_reported = true, unkillable_reported = true;
+static bool fence_reported = true;
 
 void fence_open(uint64_t lease_ms)
 {
@@ -22,6 +22,11 @@ void fence_open(uint64_t lease_ms)
 const struct warden_lease *fence_lease(void)
 {
     return &last_message;
+}
+
+uint64_t fence_lease_ms(void)
+{
+    return lease.lease_ms;
 }
 
 uint64_t fence_latest_start_ms(const struct warden_start *start)
@@ -50,7 +55,6 @@ static void set_lease(const struct warden_lease *message)
     last_message = *message;
     if (lease.end_ms == former.end_ms && lease.lease_ms == former.lease_ms) return;
     fence_reported = false;
-    unkillable_reported = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
     trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
     guardian_set_deadline(lease_clock_guard_ms(&lease));
@@ -95,24 +99,26 @@ void fence_watch(const struct process *process)
     if (process->ends_with_lease) loop_wake_at(lease_clock_stop_ms(&lease, process->shutdown_ms));
 }
 
-/* A process that outlives the lease is stuck in the kernel. */
+/* A process that outlives the lease is stuck in the kernel, whoever has killed it first. */
 static void report_unkillable(uint64_t now_ms)
 {
-    if (unkillable_reported) return;
     if (now_ms < lease.end_ms) {
         loop_wake_at(lease.end_ms);
         return;
     }
-    unkillable_reported = true;
-    TABLE_EACH (process)
-        if (process_is_live(process) && process->ends_with_lease)
-            process_report_unkillable(process);
+    TABLE_EACH (process) {
+        if (!process_is_live(process) || !process->ends_with_lease) continue;
+        process->outlived_lease = true;
+        uint64_t report_ms = lease_clock_unkillable_ms(&lease, process->end->killed_ms);
+        if (now_ms >= report_ms) process_report_unkillable(process);
+        else loop_wake_at(report_ms);
+    }
 }
 
 bool fence_has_unkillable(void)
 {
     TABLE_EACH (process)
-        if (process_is_live(process) && process->fenced && process->unkillable) return true;
+        if (process_is_live(process) && process->outlived_lease && process->unkillable) return true;
     return false;
 }
 

@@ -14,6 +14,8 @@ void fence_set_lease(const struct warden_lease *message);
 void fence_restore_lease(const struct warden_lease *message);
 /* The last message that was accepted; all zero before the first. */
 const struct warden_lease *fence_lease(void);
+/* The length of a lease, from that message or else from fence_open. */
+uint64_t fence_lease_ms(void);
 
 bool fence_allows_start(const struct warden_start *start);
 /* The last moment for an exec. Once there has been a lease it applies to the first process of
@@ -30,7 +32,8 @@ void fence_enforce(struct process *process, uint64_t now_ms);
 void fence_on_tick(uint64_t now_ms);
 /* Is the lease so close to its end that this process must be stopping? */
 bool fence_is_due(const struct process *process);
-/* Has any process survived the fence? */
+/* Does an unkillable process live that should have ended with a lease? A new lease does not change
+ * that: the name may run elsewhere by now. */
 bool fence_has_unkillable(void);
 
 #endif

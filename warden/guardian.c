@@ -50,7 +50,7 @@ static void set_process_title(void)
     memcpy(guardian.arguments[0], NAME, size < strlen(NAME) ? size : strlen(NAME));
 }
 
-enum kept { KEPT_WARDEN, KEPT_KILL, KEPT_KILL_FENCED, KEPT_FENCED, KEPT_POKE, KEPT_TIMER, KEPT };
+enum kept { KEPT_WARDEN, KEPT_KILL, KEPT_BASE, KEPT_POKE, KEPT_TIMER, KEPT };
 
 /* Closes all but stderr and these, which are renumbered from 3. That releases our copy of the lock,
  * which the next warden needs. */
@@ -90,6 +90,16 @@ static void ping_warden(int warden, struct liveness *liveness)
     syscall(SYS_pidfd_send_signal, warden, SIGKILL, NULL, 0);
 }
 
+/* A cgroup that is made during the search needs no kill: its process refuses to execute the program
+ * after the lease (spawn_run). */
+static void fence(const int descriptors[static KEPT])
+{
+    bool late = cgroup_has_fenced(descriptors[KEPT_BASE], ".");
+    if (!cgroup_kill_fenced(descriptors[KEPT_BASE]) && write(descriptors[KEPT_KILL], "1", 1) == 1)
+        log_error("guardian: the children cannot be fenced one by one: killed all of them");
+    else if (late) log_warning("guardian: the warden has not fenced in time: killed what is left");
+}
+
 /* Fences on behalf of a warden that is paused or blocked. */
 static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms,
                         struct liveness *liveness)
@@ -99,11 +109,7 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
     if (deadline_ms != NEVER_MS && deadline_ms != *handled_ms) {
         if (clock_boot_ms() >= deadline_ms) {
             *handled_ms = deadline_ms;
-            bool late = cgroup_is_populated(descriptors[KEPT_FENCED]);
-            ssize_t ignored = write(descriptors[KEPT_KILL_FENCED], "1", 1);
-            (void)ignored;
-            if (late)
-                log_warning("guardian: the warden has not fenced in time: killed what is left");
+            fence(descriptors);
             /* Even with nothing to fence, the warden may be paused while its agent renews the
              * lease. Find out. */
             *liveness = (struct liveness){.since_ms = clock_boot_ms()};
@@ -144,9 +150,8 @@ static _Noreturn void guard(pid_t warden)
     set_process_title();
     int descriptors[KEPT] = {
         [KEPT_WARDEN] = (int)syscall(SYS_pidfd_open, warden, 0),
-        [KEPT_KILL] = cgroup_open_kill(false),
-        [KEPT_KILL_FENCED] = cgroup_open_kill(true),
-        [KEPT_FENCED] = cgroup_watch_fenced(),
+        [KEPT_KILL] = cgroup_open_kill(),
+        [KEPT_BASE] = cgroup_open_base(),
         [KEPT_POKE] = poke,
         [KEPT_TIMER] = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
     };

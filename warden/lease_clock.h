@@ -26,8 +26,13 @@ bool lease_clock_set(struct lease_clock *lease, uint64_t now_ms, uint64_t end_ms
 uint64_t lease_clock_stop_ms(const struct lease_clock *lease, int64_t shutdown_ms);
 /* When what is left is killed. */
 uint64_t lease_clock_kill_ms(const struct lease_clock *lease);
+/* When a process that was killed at `killed_ms` and still lives counts as unkillable: at the end of
+ * the lease, or later if the kill was late, as after a suspend. */
+uint64_t lease_clock_unkillable_ms(const struct lease_clock *lease, uint64_t killed_ms);
 /* When the guardian kills it, should the warden not have done so: halfway from there to the end. */
 uint64_t lease_clock_guard_ms(const struct lease_clock *lease);
+/* The timeout of the machine's watchdog, in seconds, for leases of that length. */
+int lease_clock_watchdog_s(uint64_t lease_ms);
 /* Whether such a child may be started now: not when it would have to be stopped at once. */
 bool lease_clock_allows(const struct lease_clock *lease, uint64_t now_ms, int64_t shutdown_ms);
 

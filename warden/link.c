@@ -18,8 +18,9 @@ enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };
 static struct {
     int socket; /* -1: no agent is there */
     enum phase phase;
-    bool blocked, fenced_unsent, refusal_unsent;
+    bool blocked, fenced_unsent, refusal_unsent, watchdog_unsent;
     struct warden_hello hello;
+    struct warden_watchdog watchdog; /* all zero before link_notify_watchdog */
     struct warden_not_started refusal;
 } agent = {.socket = -1};
 
@@ -186,6 +187,14 @@ static bool send_unsent(struct process *process)
     return true;
 }
 
+static bool send_watchdog(void)
+{
+    if (agent.watchdog_unsent && !send_message(&agent.watchdog, sizeof agent.watchdog, NULL))
+        return false;
+    agent.watchdog_unsent = false;
+    return true;
+}
+
 /* Sends HELLO, the list of processes, and READY. False: the socket is full. */
 static bool introduce(void)
 {
@@ -193,6 +202,7 @@ static bool introduce(void)
         if (!send_message(&agent.hello, sizeof agent.hello, NULL)) return false;
         agent.phase = PHASE_CHILDREN;
     }
+    if (!send_watchdog()) return false;
     if (agent.phase == PHASE_CHILDREN) {
         TABLE_EACH (process)
             if (process->unsent & UNSENT_CHILD && !send_child(process)) return false;
@@ -235,6 +245,7 @@ void link_open(int descriptor, unsigned agent_starts, const struct warden_lease 
     agent.socket = descriptor;
     agent.phase = PHASE_HELLO;
     agent.blocked = agent.fenced_unsent = agent.refusal_unsent = false;
+    agent.watchdog_unsent = agent.watchdog.header.kind == WARDEN_WATCHDOG;
     agent.hello = (struct warden_hello){
         .header = warden_header(WARDEN_HELLO, sizeof agent.hello),
         .protocol = WARDEN_PROTOCOL,
@@ -302,6 +313,13 @@ void link_notify_fenced(void)
     if (agent.socket < 0) return;
     agent.fenced_unsent = true;
     if (!agent.blocked && agent.phase == PHASE_EVENTS) send_fenced();
+}
+
+void link_notify_watchdog(const struct warden_watchdog *state)
+{
+    agent.watchdog = *state;
+    agent.watchdog_unsent = true;
+    if (agent.socket >= 0 && !agent.blocked) send_watchdog();
 }
 
 bool link_is_read(void)

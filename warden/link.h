@@ -17,6 +17,8 @@ void link_notify(struct process *process, enum process_message message);
 /* Responds to a WARDEN_START that was refused before it had a place in the table. */
 void link_refuse(const struct warden_identity *identity, enum warden_step step, int error);
 void link_notify_fenced(void);
+/* Sends a copy to this agent and to each later one. */
+void link_notify_watchdog(const struct warden_watchdog *state);
 
 /* Has the agent read all that it was sent? False when there is none. */
 bool link_is_read(void);

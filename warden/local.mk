@@ -18,6 +18,7 @@ WARDEN_SOURCES = base/log/log_format.c base/log/trace.c libbrood/notify.c libbro
 	warden/stop.c warden/stop.h \
 	warden/warden.c \
 	warden/warden_log.c warden/warden_log.h \
+	warden/watchdog.c warden/watchdog.h \
 	warden/worker.c warden/worker.h \
 	warden/kernel/cgroup.c warden/kernel/cgroup.h \
 	warden/kernel/kernel_files.c warden/kernel/kernel_files.h \

@@ -60,6 +60,7 @@ struct process {
     uint8_t unsent;                  /* enum process_message */
     bool ends_with_lease : 1;        /* its policy */
     bool fenced : 1;                 /* it was stopped or killed because the lease ended */
+    bool outlived_lease : 1;         /* it should have ended with a lease, and lived at its end */
     bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;
     bool is_runner : 1;               /* its main process is a runner */
     bool rest_signalled : 1;          /* the other processes got the stop signal too */

@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define WARDEN_PROTOCOL 3u
+#define WARDEN_PROTOCOL 4u
 #define WARDEN_SOCKET_FD 3
 #define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE and WARDEN_HANGING alone */
 #define WARDEN_NAME_SIZE 64
@@ -40,6 +40,14 @@
  * with WARDEN_RELOAD_DONE or with the reason of the failure, and closes the connection. */
 #define WARDEN_RELOAD_SOCKET "reload.sock"
 #define WARDEN_RELOAD_DONE "ok"
+
+/* A process's cgroup is <warden_hello.cgroup>/<prefix><name>.<epoch>.<incarnation>. The prefix is
+ * empty unless the process ends with the lease. */
+#define WARDEN_FENCED_PREFIX "fenced@"
+static inline const char *warden_fenced_prefix(uint32_t protocol)
+{
+    return protocol >= 4 ? WARDEN_FENCED_PREFIX : "fenced/";
+}
 
 enum warden_message_kind {
     /* agent → warden */
@@ -82,6 +90,8 @@ enum warden_message_kind {
                               that the runner has for cleaning up after RUNNER_KILL */
     WARDEN_RUNNER_REQUEST, /* struct warden_runner_request */
     WARDEN_DELAY_LEAVE,    /* struct warden_delay_leave */
+    /* warden → agent */
+    WARDEN_WATCHDOG, /* struct warden_watchdog: after HELLO, and whenever it changes */
 };
 
 /* A runner (runner/) stands between the warden and a program. Instead of the program's
@@ -213,6 +223,13 @@ struct warden_lost {
     struct warden_header header;
     struct warden_identity identity;
     uint64_t bytes; /* discarded since the last such message */
+};
+
+struct warden_watchdog {
+    struct warden_header header;
+    uint32_t is_open;   /* 0: the warden has no --watchdog */
+    uint32_t starved;   /* 1: it is not fed, because a process has outlived the lease */
+    uint32_t timeout_s; /* 0: the file is not a watchdog device */
 };
 
 struct warden_hello {

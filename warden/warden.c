@@ -37,6 +37,7 @@
 #include "warden/start.h"
 #include "warden/stop.h"
 #include "warden/warden_log.h"
+#include "warden/watchdog.h"
 #include "warden/worker.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -50,7 +51,6 @@
 #include <unistd.h>
 
 #define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
-#define WATCHDOG_FEED_MS 1000
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
 
 enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_LOCKED = 3 };
@@ -69,57 +69,6 @@ static struct {
     bool childless;    /* no process was live at the last deadline */
     uint64_t leave_ms; /* the next deadline of the leave, or NEVER_MS */
 } warden = {.signals = -1, .leave_ms = NEVER_MS};
-
-/* ---- the machine's watchdog ---- */
-
-/* The device of --watchdog resets the machine when it is not fed, which ends even a process that no
- * signal reaches. It is not fed while this loop hangs, or while a process outlives its lease. */
-static struct {
-    int device; /* -1: there is none */
-    uint64_t next_ms;
-    bool starved;
-} watchdog = {.device = -1};
-
-/* Opens the device, which begins to count. False with errno. */
-static bool watchdog_open(const char *device)
-{
-    watchdog.device = open(device, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
-    if (watchdog.device < 0) return false;
-    loop_wake_at(clock_boot_ms());
-    return true;
-}
-
-/* Any byte but V, the magic close character. */
-static void watchdog_feed(void)
-{
-    if (write(watchdog.device, "", 1) != 1) log_warning("feed the watchdog: %s", log_why(errno));
-}
-
-/* Feeds it when it is time, unless there is something `unkillable`. Does nothing without a device.
- */
-static void watchdog_on_tick(uint64_t now_ms, bool unkillable)
-{
-    if (watchdog.device < 0) return;
-    if (unkillable != watchdog.starved) {
-        log_error(unkillable ? "the watchdog is not fed any more: it will reset the machine"
-                             : "the watchdog is fed again");
-    }
-    watchdog.starved = unkillable;
-    if (now_ms >= watchdog.next_ms) {
-        watchdog.next_ms = now_ms + WATCHDOG_FEED_MS;
-        if (!unkillable) watchdog_feed();
-    }
-    loop_wake_at(watchdog.next_ms);
-}
-
-/* A clean leave: the device is told not to count any more. */
-static void watchdog_close(void)
-{
-    if (watchdog.device < 0) return;
-    if (write(watchdog.device, "V", 1) != 1) log_warning("stop the watchdog: %s", log_why(errno));
-    close(watchdog.device);
-    watchdog.device = -1;
-}
 
 /* ---- leaving ---- */
 
@@ -325,6 +274,7 @@ static void on_event(const struct epoll_event *event)
         guardian_on_tick(now_ms);
         on_leave_limit(now_ms);
         watchdog_on_tick(now_ms, fence_has_unkillable());
+        watchdog_set_lease(fence_lease_ms());
         if (link_is_open() && link_is_blocked()) link_flush();
         break;
     }
@@ -403,6 +353,12 @@ static void open_descriptors(void)
     log_open();
 }
 
+/* The lease of a former warden is unknown, and nothing renews it during this wait. */
+static void on_wait_for_leftovers(bool has_fenced)
+{
+    watchdog_on_tick(clock_boot_ms(), has_fenced);
+}
+
 /* Nothing may be started before what a former warden left behind is gone, here or where that one
  * had its cgroups. */
 static bool open_cgroups(const struct options *options)
@@ -417,7 +373,8 @@ static bool open_cgroups(const struct options *options)
     sigaddset(&stops, SIGTERM);
     sigaddset(&stops, SIGINT);
     int interrupt = signalfd(-1, &stops, SFD_CLOEXEC);
-    bool cleared = cgroup_clear(former, interrupt) && cgroup_clear(base, interrupt);
+    bool cleared = cgroup_clear(former, interrupt, on_wait_for_leftovers) &&
+                   cgroup_clear(base, interrupt, on_wait_for_leftovers);
     process_close_one(&interrupt);
     if (!cleared) {
         log_info("asked to end while waiting for a former warden's processes");
@@ -449,12 +406,8 @@ int main(int argc, char **argv)
         files_close();
         return EXIT_FAILED;
     }
-    if (!open_cgroups(&options)) {
-        files_close();
-        return EXIT_FAILED;
-    }
-    if (options.watchdog != NULL && !watchdog_open(options.watchdog)) {
-        log_error("open the watchdog %s: %s", options.watchdog, log_why(errno));
+    if (!watchdog_open(options.watchdog, options.lease_ms) || !open_cgroups(&options)) {
+        watchdog_close();
         files_close();
         return EXIT_FAILED;
     }

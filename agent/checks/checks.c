@@ -161,6 +161,7 @@ struct child_checks {
     struct port_owners *owners;
     char *address; /* the node's own */
     char *cgroup;  /* NULL: there are none */
+    const char *fenced_prefix;
 };
 
 /* One process of a child. */
@@ -386,10 +387,10 @@ static struct process_owner process_owner_of(const struct subject *subject,
     const Brood__ChildSpec *spec = watched->assignment->spec;
     return (struct process_owner){
         .cgroup = subject->checks->cgroup,
+        .prefix = spec_ends_with_lease(spec) ? subject->checks->fenced_prefix : "",
         .name = subject->identity.name,
         .epoch = subject->identity.epoch,
         .incarnation = subject->identity.incarnation,
-        .ends_with_lease = spec_ends_with_lease(spec),
         .pid = watched->status->pid,
     };
 }
@@ -540,8 +541,10 @@ void child_checks_set_address(struct child_checks *checks, const char *address)
     checks->address = g_strdup(address);
 }
 
-void child_checks_set_cgroup(struct child_checks *checks, const char *path)
+void child_checks_set_cgroup(struct child_checks *checks, const char *path,
+                             const char *fenced_prefix)
 {
+    checks->fenced_prefix = fenced_prefix;
     g_free(checks->cgroup);
     checks->cgroup = g_strdup(path);
 }

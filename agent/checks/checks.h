@@ -23,8 +23,10 @@ void child_checks_close(struct child_checks *checks);
 
 /* The address at which others reach the node's children. */
 void child_checks_set_address(struct child_checks *checks, const char *address);
-/* Where the children's cgroups are; NULL: there are none. */
-void child_checks_set_cgroup(struct child_checks *checks, const char *path);
+/* Where the children's cgroups are; NULL: there are none. `fenced_prefix` is the static result of
+ * warden_fenced_prefix. */
+void child_checks_set_cgroup(struct child_checks *checks, const char *path,
+                             const char *fenced_prefix);
 /* EFFECT_CHECK: what is to be checked of this child has changed. */
 void child_checks_update(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */

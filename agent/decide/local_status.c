@@ -55,6 +55,18 @@ static void describe_witnesses(Brood__LocalStatus *status, const struct local_st
     }
 }
 
+static Brood__LocalWatchdog *describe_watchdog(const struct warden_watchdog *watchdog)
+{
+    if (watchdog->header.kind != WARDEN_WATCHDOG) return NULL;
+    Brood__LocalWatchdog *local = message_new(&brood__local_watchdog__descriptor);
+    MESSAGE_SET(local, state, BROOD__LOCAL_WATCHDOG__STATE__NONE);
+    if (watchdog->is_open) local->state = BROOD__LOCAL_WATCHDOG__STATE__FED;
+    if (watchdog->starved) local->state = BROOD__LOCAL_WATCHDOG__STATE__STARVED;
+    if (watchdog->timeout_s > 0)
+        MESSAGE_SET(local, timeout_ms, (int64_t)watchdog->timeout_s * 1000);
+    return local;
+}
+
 static void add_child(const struct supervisor_child_view *view, void *children)
 {
     Brood__LocalChild child = BROOD__LOCAL_CHILD__INIT;
@@ -77,6 +89,7 @@ Brood__LocalStatus *local_status_new(const struct local_status_input *input, uin
     g_autoptr(GPtrArray) children = g_ptr_array_new();
     status->node = g_strdup(input->node);
     status->lease = describe_lease(input, now_ms);
+    status->watchdog = describe_watchdog(&input->watchdog);
     if (input->terms != NULL) describe_witnesses(status, input, now_ms);
     supervisor_each(input->supervisor, add_child, children);
     status->children = (Brood__LocalChild **)g_ptr_array_steal(children, &status->n_children);

@@ -5,6 +5,7 @@
 
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/decide/vouches.h"
+#include "warden/protocol.h"
 
 /* All borrowed. */
 struct local_status_input {
@@ -13,7 +14,8 @@ struct local_status_input {
     const struct lease *lease;
     const Brood__LeaseTerms *terms; /* NULL: the node has had no lease */
     const struct vouches *vouches;
-    bool in_outage; /* witnesses are known to have made the last extension */
+    bool in_outage;                  /* witnesses are known to have made the last extension */
+    struct warden_watchdog watchdog; /* all zero: the warden has not reported it */
 };
 
 /* For message_free. It contains no keys, and nothing of a spec. */

@@ -41,6 +41,17 @@ static void print_lease(const char *node, const Brood__LocalLease *lease)
     }
 }
 
+static void print_watchdog(const Brood__LocalWatchdog *watchdog)
+{
+    if (watchdog == NULL) return;
+    g_autofree char *timeout = human_format_duration(watchdog->timeout_ms);
+    if (watchdog->state == BROOD__LOCAL_WATCHDOG__STATE__NONE) puts("watchdog: none");
+    else if (!watchdog->has_timeout_ms) puts("watchdog: none; --watchdog is not a watchdog device");
+    else if (watchdog->state == BROOD__LOCAL_WATCHDOG__STATE__FED)
+        printf("watchdog: fed, timeout %s\n", timeout);
+    else printf("watchdog: starved, resets the machine within %s\n", timeout);
+}
+
 static void print_witnesses(const Brood__LocalStatus *status)
 {
     static const char *const headings[] = {"WITNESS", "ADDRESS", "REACHABLE", "LAST RESPONSE",
@@ -73,6 +84,7 @@ static void print_status(const Brood__LocalStatus *status)
 {
     g_autoptr(cJSON) json = json_encode(&status->base);
     print_lease(status->node, status->lease);
+    print_watchdog(status->watchdog);
     print_witnesses(status);
     putchar('\n');
     if (status->n_children == 0) puts("no children");

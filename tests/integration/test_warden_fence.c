@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -263,6 +264,8 @@ START_TEST(the_watchdog_is_fed_until_a_clean_leave)
     int device = open_fifo();
     struct rig *rig = rig_new_watched(fifo, false);
     rig_await_ready(rig);
+    ck_assert_uint_eq(rig->watchdog_state.is_open, 1);
+    ck_assert_uint_eq(rig->watchdog_state.timeout_s, 0); /* a FIFO is no watchdog */
     await_feed(device);
     await_feed(device);
     kill(rig->warden, SIGTERM);
@@ -310,6 +313,7 @@ START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
     rig_expect(rig, WARDEN_EXITED, "undead");
     rig_expect(rig, WARDEN_UNKILLABLE, "undead");
     ck_assert_uint_ge(rig_now_ms(), end_ms);
+    ck_assert_uint_eq(rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog.starved, 1);
     bool stopped;
     count_feeds(device, &stopped);
     usleep(2500000); /* what must not happen can only be waited for */
@@ -317,6 +321,7 @@ START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
     /* The next agent hears of it as well. */
     rig_lose_agent(rig);
     rig_await_agent(rig);
+    ck_assert_uint_eq(rig->watchdog_state.starved, 1);
     rig_expect(rig, WARDEN_CHILD, "undead");
     rig_expect(rig, WARDEN_READY, NULL);
     rig_expect(rig, WARDEN_EXITED, "undead");
@@ -324,6 +329,54 @@ START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
     kill(keeper, SIGKILL); /* now somebody reaps it */
     rig_expect(rig, WARDEN_EMPTY, "undead");
     await_feed(device);
+    rig_free(rig);
+    close(device);
+    unlink(fifo);
+}
+END_TEST
+
+/* Makes the data directory the cgroup of a former warden. Plain files stand in for its leftover
+ * `entry`, which cannot be killed. */
+static void leave_unkillable(const struct rig *rig, const char *entry)
+{
+    char command[512];
+    snprintf(command, sizeof command,
+             "cd %s && sed -i '1c %s' warden.cgroup && mkdir %s && : >cgroup.kill &&"
+             " echo populated 1 | tee %s/cgroup.events >cgroup.events",
+             rig->directory, rig->directory, entry, entry);
+    ck_assert_int_eq(system(command), 0);
+}
+
+START_TEST(only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog)
+{
+    static const char *const entries[] = {"held.1.1", WARDEN_FENCED_PREFIX "web.1.1", "fenced"};
+    struct rig *rig = rig_open();
+    if (rig->hello.weak) {
+        rig_free(rig);
+        return;
+    }
+    char path[128];
+    struct stat killed = {.st_size = 0};
+    kill(rig->warden, SIGKILL);
+    ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
+    rig_lose_agent(rig);
+    leave_unkillable(rig, entries[_i]);
+    int device = open_fifo();
+    rig->watchdog = fifo;
+    rig_start_warden(rig);
+    snprintf(path, sizeof path, "%s/cgroup.kill", rig->directory);
+    while (stat(path, &killed) == 0 && killed.st_size == 0)
+        usleep(1000);
+    kill(rig->warden, SIGTERM);
+    ck_assert_int_eq(rig_await_exit(rig), 1);
+    bool stopped, fed = count_feeds(device, &stopped) > 0;
+    ck_assert(fed == (_i == 0) && stopped == (_i == 0));
+    snprintf(path, sizeof path, "rm -r %s/%s", rig->directory, entries[_i]);
+    ck_assert_int_eq(system(path), 0);
+    snprintf(path, sizeof path, "%s/cgroup.events", rig->directory);
+    ck_assert_int_eq(unlink(path), 0);
+    rig_start_warden(rig); /* to remove the cgroups of the first */
+    rig_await_ready(rig);
     rig_free(rig);
     close(device);
     unlink(fifo);
@@ -458,6 +511,8 @@ TCase *test_warden_lease(void)
     tcase_add_test(lease, a_child_that_outlives_the_lease_is_restarted_after_it);
     tcase_add_test(lease, the_watchdog_is_fed_until_a_clean_leave);
     tcase_add_test(lease, what_outlives_the_lease_is_told_and_starves_the_watchdog);
+    tcase_add_loop_test(lease, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
+                        3);
     tcase_add_test(lease, a_renewal_moves_the_fence);
     tcase_add_test(lease, what_could_not_be_ended_in_time_is_not_started);
     tcase_add_test(lease, a_lease_that_no_cluster_can_grant_is_refused);

@@ -216,6 +216,25 @@ START_TEST(without_cgroups_the_addresses_are_limited)
 }
 END_TEST
 
+/* The kernel divides the CPU equally among the cgroups of one parent. */
+START_TEST(children_of_all_partition_policies_have_sibling_cgroups)
+{
+    struct rig *rig = rig_open();
+    rig_lease(rig, rig_now_ms() + 600000, 600000);
+    for (int fenced = 0; fenced < 2; fenced++) {
+        const char *name = fenced ? "web" : "held";
+        rig_start(rig, &(struct rig_child){.name = name,
+                                           .ends_with_lease = fenced,
+                                           .command = (const char *[]){"sleep", "1000", NULL}});
+        rig_expect(rig, WARDEN_STARTED, name);
+    }
+    char path[WARDEN_CGROUP_SIZE + 32];
+    snprintf(path, sizeof path, "%s/" WARDEN_FENCED_PREFIX "web.0.0", rig->hello.cgroup);
+    ck_assert(rig->hello.weak || (access(path, F_OK) == 0 && rig_count_cgroups(rig) == 2));
+    rig_free(rig);
+}
+END_TEST
+
 TCase *test_warden_limits(void)
 {
     TCase *limits = tcase_create("limits");
@@ -228,5 +247,6 @@ TCase *test_warden_limits(void)
     tcase_add_test(limits, a_new_warden_removes_what_a_dead_one_left_of_limits);
     tcase_add_test(limits, what_a_warden_left_elsewhere_is_removed_too);
     tcase_add_test(limits, without_cgroups_the_addresses_are_limited);
+    tcase_add_test(limits, children_of_all_partition_policies_have_sibling_cgroups);
     return limits;
 }

@@ -249,6 +249,7 @@ void rig_await_agent(struct rig *rig)
     struct received received = rig_expect(rig, WARDEN_HELLO, NULL);
     rig->hello = received.hello;
     ck_assert_uint_eq(rig->hello.protocol, WARDEN_PROTOCOL);
+    rig->watchdog_state = rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog;
 }
 
 void rig_await_ready(struct rig *rig)
@@ -504,10 +505,7 @@ static unsigned count_directories(const char *path)
 
 unsigned rig_count_cgroups(const struct rig *rig)
 {
-    char fenced[WARDEN_CGROUP_SIZE + 16];
-    if (rig->hello.weak) return 0;
-    snprintf(fenced, sizeof fenced, "%s/fenced", rig->hello.cgroup);
-    return count_directories(rig->hello.cgroup) - 1 + count_directories(fenced);
+    return rig->hello.weak ? 0 : count_directories(rig->hello.cgroup);
 }
 
 long rig_memory_kib(pid_t pid, const char *field)

@@ -21,7 +21,8 @@ struct rig {
     int socket;       /* the agent's end; -1 while there is no agent */
     int lease_socket; /* likewise */
     struct warden_hello hello;
-    unsigned listed; /* how many WARDEN_CHILD came before READY */
+    struct warden_watchdog watchdog_state; /* the one that came with HELLO */
+    unsigned listed;                       /* how many WARDEN_CHILD came before READY */
 };
 
 struct received {
@@ -37,6 +38,7 @@ struct received {
         struct warden_not_started not_started;
         struct warden_exited exited;
         struct warden_lost lost;
+        struct warden_watchdog watchdog;
     };
     int output[2]; /* -1 when none came; [0] is the socket with NOTIFY */
     int channel;   /* likewise */
@@ -58,7 +60,7 @@ void rig_leave(struct rig *rig);
 /* … and the directory. */
 void rig_free(struct rig *rig);
 
-/* Waits for the next relay and takes its socket; then hears HELLO, only. */
+/* Waits for the next relay and takes its socket; then receives HELLO and WATCHDOG, only. */
 void rig_await_agent(struct rig *rig);
 /* … and up to READY; children are counted in `listed`. */
 void rig_await_ready(struct rig *rig);

@@ -171,9 +171,11 @@ void child_checks_set_address(struct child_checks *checks, const char *address)
     (void)address;
 }
 
-void child_checks_set_cgroup(struct child_checks *checks, const char *path)
+void child_checks_set_cgroup(struct child_checks *checks, const char *path,
+                             const char *fenced_prefix)
 {
     (void)checks;
+    (void)fenced_prefix;
     (void)path;
 }
 

@@ -12,16 +12,15 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
-#define CLEAR_WARNING_MS 5000
-#define ENTRY_SIZE 128 /* fenced/name.epoch.incarnation, and the name of a file in it */
+#define CLEAR_POLL_MS 1000
+#define CLEAR_WARNING_POLLS 5
+#define ENTRY_SIZE 128 /* fenced@name.epoch.incarnation, and the name of a file in it */
 
 /* The leaf that the warden enters so that controllers can be enabled. */
 #define OWN_LEAF "brood-keeper"
-
-/* The parent of all cgroups that end with the lease, so that one write kills them all. */
-#define FENCED "fenced"
 
 static struct {
     int directory; /* of the base; -1 when weak */
@@ -57,27 +56,83 @@ bool cgroup_is_populated(int watch)
     return strstr(text, "populated 1") != NULL;
 }
 
+/* ---- the cgroups that end with the lease ---- */
+
+/* They have no common parent, which would compete for the CPU as one child. A warden of protocol 3
+ * had one, named "fenced", and may have left it behind. */
+static bool is_fenced(const char *name)
+{
+    return strncmp(name, WARDEN_FENCED_PREFIX, strlen(WARDEN_FENCED_PREFIX)) == 0 ||
+           strcmp(name, "fenced") == 0;
+}
+
+/* Visits the cgroups in a base. False with errno if that cannot be opened. */
+static bool each_in_base(int at, const char *path, bool (*visit)(int, const char *, void *),
+                         bool *result)
+{
+    int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    kernel_tree_each_directory(directory, visit, result);
+    close(directory);
+    return true;
+}
+
+static bool find_populated(int at, const char *name, void *data)
+{
+    char file[NAME_MAX + 32], text[256];
+    bool *found = data;
+    snprintf(file, sizeof file, "%s/cgroup.events", name);
+    *found = is_fenced(name) && kernel_file_read(at, file, text, sizeof text) &&
+             strstr(text, "populated 1") != NULL;
+    return !*found;
+}
+
+bool cgroup_has_fenced(int at, const char *path)
+{
+    bool found = false;
+    return each_in_base(at, path, find_populated, &found) && found;
+}
+
+static bool kill_if_fenced(int at, const char *name, void *data)
+{
+    char file[NAME_MAX + 32];
+    bool *killed = data;
+    snprintf(file, sizeof file, "%s/cgroup.kill", name);
+    /* ENOENT, ENODEV: it has been removed, so it was empty. */
+    *killed =
+        !is_fenced(name) || kernel_file_write(at, file, "1") || errno == ENOENT || errno == ENODEV;
+    return *killed;
+}
+
+bool cgroup_kill_fenced(int directory)
+{
+    bool killed = true;
+    return each_in_base(directory, ".", kill_if_fenced, &killed) && killed;
+}
+
 /* ---- the base ---- */
 
 /* False: `interrupt` became readable before nothing lived in it any more. */
-static bool kill_and_wait(const char *path, int watch, int interrupt)
+static bool kill_and_wait(const char *path, int watch, int interrupt, cgroup_wait_hook *on_wait)
 {
     char file[WARDEN_CGROUP_SIZE + 32];
     if (!cgroup_is_populated(watch)) return true;
     log_warning("processes of a former warden live in %s: killing them", path);
     snprintf(file, sizeof file, "%s/cgroup.kill", path);
     if (!kernel_file_write(AT_FDCWD, file, "1")) log_warning("kill %s: %s", path, log_why(errno));
-    while (cgroup_is_populated(watch)) {
+    for (unsigned polls = 1; cgroup_is_populated(watch); polls++) {
+        on_wait(cgroup_has_fenced(AT_FDCWD, path));
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
-        if (poll(polled, 2, CLEAR_WARNING_MS) == 0)
+        if (poll(polled, 2, CLEAR_POLL_MS) == 0 && polls % CLEAR_WARNING_POLLS == 0)
             log_warning("waiting still for the processes in %s to die", path);
         if (polled[1].revents != 0) return false;
     }
+    on_wait(false);
     return true;
 }
 
-bool cgroup_clear(const char *path, int interrupt)
+bool cgroup_clear(const char *path, int interrupt, cgroup_wait_hook *on_wait)
 {
     char file[WARDEN_CGROUP_SIZE + 32];
     struct stat status;
@@ -88,7 +143,7 @@ bool cgroup_clear(const char *path, int interrupt)
     /* Repeat if a process has entered the cgroup meanwhile. */
     bool interrupted = false, removed = false, populated = true;
     while (!interrupted && !removed && populated) {
-        interrupted = !kill_and_wait(path, watch, interrupt);
+        interrupted = !kill_and_wait(path, watch, interrupt, on_wait);
         if (interrupted) break;
         removed = kernel_tree_remove(AT_FDCWD, path);
         int reason = errno;
@@ -137,18 +192,34 @@ static bool try_out(const char **what)
     return good;
 }
 
+/* systemd names a unit's cgroup after the unit, and marks it if it is delegated. */
+static void warn_unless_delegated(void)
+{
+    char own[WARDEN_CGROUP_SIZE];
+    *strrchr(strcpy(own, base.path), '/') = '\0';
+    const char *unit = strrchr(own, '/'), *type = strrchr(own, '.');
+    if (type == NULL || (strcmp(type, ".service") != 0 && strcmp(type, ".scope") != 0)) return;
+    if (getxattr(own, "user.delegate", NULL, 0) > 0 ||
+        getxattr(own, "trusted.delegate", NULL, 0) > 0) {
+        return;
+    }
+    log_warning("the cgroup of %s is not delegated: systemd may undo the children's limits, and "
+                "stop all children when one runs out of memory. Run the agent in a unit with "
+                "Delegate=yes and OOMPolicy=continue",
+                unit + 1);
+}
+
 void cgroup_open(void)
 {
     const char *what = "find";
     errno = ENOENT;
     if (base.path[0] == '\0') goto weak;
+    warn_unless_delegated();
     what = "make";
     if (mkdir(base.path, 0755) != 0 && errno != EEXIST) goto weak;
     what = "open";
     base.directory = open(base.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (base.directory < 0) goto weak;
-    what = "make '" FENCED "' in";
-    if (mkdirat(base.directory, FENCED, 0755) != 0 && errno != EEXIST) goto weak;
     if (try_out(&what)) return;
 weak:
     log_warning("containment is weak (sessions, not cgroups): %s %s: %s", what,
@@ -159,7 +230,6 @@ weak:
 void cgroup_close(void)
 {
     if (base.directory >= 0) {
-        unlinkat(base.directory, FENCED, AT_REMOVEDIR);
         close(base.directory);
         base.directory = -1;
         if (rmdir(base.path) != 0) log_warning("remove %s: %s", base.path, log_why(errno));
@@ -212,28 +282,26 @@ bool cgroup_enable(const char *controller)
         if (!enabled) log_info("no %s controller below ours: %s", controller, log_why(errno));
     }
     close(own);
-    return enabled && kernel_file_write(base.directory, control, word) &&
-           kernel_file_write(base.directory, FENCED "/cgroup.subtree_control", word);
+    return enabled && kernel_file_write(base.directory, control, word);
 }
 
-int cgroup_open_kill(bool fenced)
+int cgroup_open_base(void)
 {
-    return openat(base.directory, fenced ? FENCED "/cgroup.kill" : "cgroup.kill",
-                  O_WRONLY | O_CLOEXEC);
+    return openat(base.directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
-int cgroup_watch_fenced(void)
+int cgroup_open_kill(void)
 {
-    return openat(base.directory, FENCED "/cgroup.events", O_RDONLY | O_CLOEXEC);
+    return openat(base.directory, "cgroup.kill", O_WRONLY | O_CLOEXEC);
 }
 
 /* ---- the cgroup of one start ---- */
 
 static void entry_of(char entry[static ENTRY_SIZE], const struct process *process, const char *file)
 {
-    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s", process->ends_with_lease ? FENCED "/" : "",
-             process->identity.name, (unsigned long long)process->identity.epoch,
-             process->identity.incarnation, file);
+    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s",
+             process->ends_with_lease ? WARDEN_FENCED_PREFIX : "", process->identity.name,
+             (unsigned long long)process->identity.epoch, process->identity.incarnation, file);
 }
 
 int cgroup_make(const struct process *process)

@@ -8,9 +8,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+/* Called at least once a second during the wait for a former warden's processes, and when they have
+ * ended. `has_fenced`: one of them still lives that should end with the lease. */
+typedef void cgroup_wait_hook(bool has_fenced);
 /* Kills what a former warden left in the cgroup at `path` (absolute), waits for it, and removes the
  * cgroup if it exists. False if `interrupt` became readable first. */
-bool cgroup_clear(const char *path, int interrupt);
+bool cgroup_clear(const char *path, int interrupt, cgroup_wait_hook *on_wait);
 
 /* Writes the path of the directory brood.<id> below our own cgroup, in the v1 hierarchy of
  * `controller` (NULL: in v2). False, and "", if there is no such hierarchy or it does not fit. */
@@ -31,11 +34,15 @@ const char *cgroup_path(void);
  * so the warden first enters a leaf if necessary. False if the controller is not available. */
 bool cgroup_enable(const char *controller);
 
-/* The base's cgroup.kill, open for writing: a "1" kills all that is below, or all that is fenced;
- * or -1 with errno. */
-int cgroup_open_kill(bool fenced);
-/* For cgroup_is_populated: whether anything lives that is fenced. */
-int cgroup_watch_fenced(void);
+/* A new descriptor of the base, or -1 with errno. */
+int cgroup_open_base(void);
+/* The base's cgroup.kill, open for writing: a "1" kills all that is below; or -1 with errno. */
+int cgroup_open_kill(void);
+/* Whether the base at `path` (as for openat) has a process that ends with the lease. */
+bool cgroup_has_fenced(int at, const char *path);
+/* Kills those processes, one cgroup at a time, in the base that `directory` is a descriptor of.
+ * False if it may have missed some. */
+bool cgroup_kill_fenced(int directory);
 
 /* Makes the cgroup for this start. Returns its descriptor, or -1 with errno. */
 int cgroup_make(const struct process *process);

@@ -10,7 +10,7 @@ import time
 
 from harness import expect
 
-START = re.compile(r"(.+)\.\d+\.\d+$")  # a start's cgroup: name, epoch, incarnation
+START = re.compile(r"(?:fenced@)?(.+)\.\d+\.\d+$")  # a start's cgroup: name, epoch, incarnation
 Start = collections.namedtuple("Start", "ns fence pid node")
 
 

@@ -1,5 +1,6 @@
 #include "agent/process_owner.h"
 #include "tests/unit/agent/suites.h"
+#include "warden/protocol.h"
 #include <glib.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -8,22 +9,22 @@ static const struct process_owner web = {.cgroup = "/sys/fs/cgroup/unified/sub/b
                                          .name = "web",
                                          .epoch = 812,
                                          .incarnation = 2,
-                                         .ends_with_lease = true};
+                                         .prefix = WARDEN_FENCED_PREFIX};
 
 static const struct {
     const char *path;
     bool inside;
 } paths[] = {
-    {"/sub/brood-7/fenced/web.812.2", true},
-    {"/sub/brood-7/fenced/web.812.2/inner/most", true},
-    {"/brood-7/fenced/web.812.2", true}, /* as seen in a namespace of cgroups */
-    {"/fenced/web.812.2", true},
-    {"/sub/brood-7/fenced/web.812.21", false},
-    {"/sub/brood-7/fenced/web.812.1", false},
-    {"/sub/brood-7/fenced/aweb.812.2", false},
+    {"/sub/brood-7/fenced@web.812.2", true},
+    {"/sub/brood-7/fenced@web.812.2/inner/most", true},
+    {"/brood-7/fenced@web.812.2", true}, /* as seen in a namespace of cgroups */
+    {"/fenced@web.812.2", true},
+    {"/sub/brood-7/fenced@web.812.21", false},
+    {"/sub/brood-7/fenced@web.812.1", false},
+    {"/sub/brood-7/fenced@aweb.812.2", false},
     {"/sub/brood-7/web.812.2", false},
-    {"/other/brood-7/fenced/web.812.2", false},
-    {"/sub/brood-8/fenced/web.812.2", false},
+    {"/other/brood-7/fenced@web.812.2", false},
+    {"/sub/brood-8/fenced@web.812.2", false},
     {"/sub/brood-7", false},
     {"/", false},
 };
@@ -33,7 +34,7 @@ START_TEST(a_cgroup_is_that_of_one_start_of_one_child)
     ck_assert_msg(process_owner_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
                   paths[_i].path);
     struct process_owner held = web;
-    held.ends_with_lease = false;
+    held.prefix = "";
     ck_assert(process_owner_has_cgroup(&held, "/sub/brood-7/web.812.2"));
 }
 END_TEST
@@ -41,7 +42,10 @@ END_TEST
 START_TEST(its_directory_is_where_the_warden_makes_it)
 {
     g_autofree char *directory = process_owner_cgroup(&web);
-    ck_assert_str_eq(directory, "/sys/fs/cgroup/unified/sub/brood-7/fenced/web.812.2");
+    ck_assert_str_eq(directory, "/sys/fs/cgroup/unified/sub/brood-7/fenced@web.812.2");
+    struct process_owner older = web; /* a warden outlives an upgrade */
+    older.prefix = warden_fenced_prefix(3);
+    ck_assert(process_owner_has_cgroup(&older, "/sub/brood-7/fenced/web.812.2"));
 }
 END_TEST
 

@@ -34,6 +34,14 @@ START_TEST(the_margins_are_those_of_the_design)
 }
 END_TEST
 
+START_TEST(the_timeout_of_the_watchdog_follows_the_lease_within_bounds)
+{
+    ck_assert_int_eq(lease_clock_watchdog_s(LIMIT_LEASE_MIN_MS), 5);
+    ck_assert_int_eq(lease_clock_watchdog_s(7500), 7);
+    ck_assert_int_eq(lease_clock_watchdog_s(LIMIT_LEASE_MAX_MS), 30);
+}
+END_TEST
+
 START_TEST(without_a_lease_nothing_is_allowed)
 {
     struct lease_clock fence = {.lease_ms = 10000};
@@ -294,6 +302,7 @@ int main(void)
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, the_margins_are_those_of_the_design);
+    tcase_add_test(tests, the_timeout_of_the_watchdog_follows_the_lease_within_bounds);
     tcase_add_test(tests, without_a_lease_nothing_is_allowed);
     tcase_add_test(tests, a_lease_is_replaced_even_by_a_shorter_one);
     tcase_add_test(tests, a_lease_that_no_cluster_can_grant_is_refused);

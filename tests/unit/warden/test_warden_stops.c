@@ -17,6 +17,7 @@
 #define LEASE_MS 10000
 
 static unsigned looks; /* at all processes of the machine */
+static uint64_t tick_ms;
 
 bool cgroup_is_weak(void)
 {
@@ -43,12 +44,13 @@ unsigned members_name(const struct process *process, char *text, size_t size)
 
 void process_kill(struct process *process)
 {
+    if (!process->kill_sent) process->end->killed_ms = tick_ms;
     process->kill_sent = true;
 }
 
 void process_report_unkillable(struct process *process)
 {
-    (void)process;
+    process->unkillable = true;
 }
 
 void guardian_set_deadline(uint64_t deadline_ms)
@@ -139,6 +141,71 @@ START_TEST(a_leave_ends_also_a_stop_that_may_take_for_ever)
 }
 END_TEST
 
+static void tick(uint64_t now_ms)
+{
+    tick_ms = now_ms;
+    stop_on_tick(now_ms);
+}
+
+/* Nothing ever ends it. */
+static struct process *add_stuck(uint64_t lease_end_ms)
+{
+    struct process *process = add_left(0);
+    process->shutdown_ms = 0; /* so it gets no real signal */
+    lease_until(lease_end_ms);
+    return process;
+}
+
+/* The second time a restart has killed it before, and it has been reported. */
+START_TEST(a_process_that_outlives_the_lease_counts_whoever_killed_it)
+{
+    uint64_t end_ms = clock_boot_ms() + LEASE_MS;
+    struct process *process = add_stuck(end_ms);
+    if (_i == 1) {
+        stop_child(&(struct warden_stop){.identity = {.name = "web"}});
+        process_report_unkillable(process);
+    }
+    tick(end_ms - LEASE_MS / 10);
+    tick(end_ms - 1);
+    ck_assert(!fence_has_unkillable());
+    tick(end_ms);
+    ck_assert(fence_has_unkillable());
+    lease_until(end_ms + LEASE_MS);
+    tick(end_ms + 1);
+    ck_assert(fence_has_unkillable());
+    process->state = PROCESS_ENDED;
+    ck_assert(!fence_has_unkillable());
+}
+END_TEST
+
+/* The servers wait for its end, so it runs nowhere else. The second time its policy is `hold`. */
+START_TEST(an_unkillable_process_that_needed_no_fence_does_not_count)
+{
+    uint64_t end_ms = clock_boot_ms() + LEASE_MS;
+    struct process *process = add_stuck(end_ms);
+    process->ends_with_lease = _i == 0;
+    tick(end_ms - LEASE_MS / 10);
+    process_kill(process);
+    process_report_unkillable(process);
+    if (_i == 0) lease_until(end_ms + LEASE_MS);
+    tick(end_ms + 1);
+    ck_assert(!fence_has_unkillable());
+}
+END_TEST
+
+/* As after a suspend. */
+START_TEST(a_kill_after_the_end_of_the_lease_is_given_time)
+{
+    uint64_t end_ms = clock_boot_ms() + LEASE_MS, resumed_ms = end_ms + 60000;
+    struct process *process = add_stuck(end_ms);
+    tick(resumed_ms);
+    tick(resumed_ms + LEASE_MS / 10 - 1);
+    ck_assert(process->kill_sent && !process->unkillable && !fence_has_unkillable());
+    tick(resumed_ms + LEASE_MS / 10);
+    ck_assert(fence_has_unkillable());
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("warden's stops");
@@ -146,6 +213,9 @@ int main(void)
     tcase_add_test(stops, a_child_that_is_fenced_is_asked_without_a_look_at_all_processes);
     tcase_add_test(stops, with_time_left_only_those_are_asked_that_it_has_started);
     tcase_add_test(stops, a_leave_ends_also_a_stop_that_may_take_for_ever);
+    tcase_add_loop_test(stops, a_process_that_outlives_the_lease_counts_whoever_killed_it, 0, 2);
+    tcase_add_loop_test(stops, an_unkillable_process_that_needed_no_fence_does_not_count, 0, 2);
+    tcase_add_test(stops, a_kill_after_the_end_of_the_lease_is_given_time);
     suite_add_tcase(suite, stops);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -28,7 +28,11 @@ static void set_up(void)
     lease_set_terms(&lease, &terms);
     lease_granted(&lease, GRANTED_MS, 10000);
     supervisor = supervisor_new();
-    input = (struct local_status_input){"n1", supervisor, &lease, &terms, &vouches, false};
+    input = (struct local_status_input){.node = "n1",
+                                        .supervisor = supervisor,
+                                        .lease = &lease,
+                                        .terms = &terms,
+                                        .vouches = &vouches};
 }
 
 static void tear_down(void)
@@ -89,6 +93,25 @@ START_TEST(a_witness_that_stops_responding_in_an_outage_is_not_reached)
 }
 END_TEST
 
+START_TEST(the_watchdog_is_shown_as_the_warden_has_reported_it)
+{
+    message_autofree Brood__LocalStatus *unknown = local_status_new(&input, GRANTED_MS);
+    ck_assert_ptr_null(unknown->watchdog);
+    input.watchdog.header.kind = WARDEN_WATCHDOG;
+    message_autofree Brood__LocalStatus *none = local_status_new(&input, GRANTED_MS);
+    ck_assert_int_eq(none->watchdog->state, BROOD__LOCAL_WATCHDOG__STATE__NONE);
+    input.watchdog.is_open = 1;
+    message_autofree Brood__LocalStatus *file = local_status_new(&input, GRANTED_MS);
+    ck_assert_int_eq(file->watchdog->state, BROOD__LOCAL_WATCHDOG__STATE__FED);
+    ck_assert(!file->watchdog->has_timeout_ms);
+    input.watchdog.starved = 1;
+    input.watchdog.timeout_s = 7;
+    message_autofree Brood__LocalStatus *starved = local_status_new(&input, GRANTED_MS);
+    ck_assert_int_eq(starved->watchdog->state, BROOD__LOCAL_WATCHDOG__STATE__STARVED);
+    ck_assert_int_eq(starved->watchdog->timeout_ms, 7000);
+}
+END_TEST
+
 Suite *suite_local_status(void)
 {
     Suite *suite = suite_create("local_status");
@@ -98,6 +121,7 @@ Suite *suite_local_status(void)
     tcase_add_test(tests, a_long_grant_during_maintenance_is_not_an_extension);
     tcase_add_test(tests, a_witness_that_has_never_responded_is_not_reached);
     tcase_add_test(tests, a_witness_that_stops_responding_in_an_outage_is_not_reached);
+    tcase_add_test(tests, the_watchdog_is_shown_as_the_warden_has_reported_it);
     suite_add_tcase(suite, tests);
     return suite;
 }
