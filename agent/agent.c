@@ -11,6 +11,7 @@
 #include "client/endpoints.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
+#include "warden/kernel/node_memory.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -120,6 +121,8 @@ static Brood__AgentRegistration *agent_describe(void *data)
     describe_labels(registration, agent->options->labels);
     registration->has_weight = true;
     registration->weight = agent->options->weight;
+    registration->memory_bytes = node_memory_for_children();
+    registration->has_memory_bytes = registration->memory_bytes != 0;
     describe_children(agent, registration);
     return registration;
 }

@@ -6,6 +6,7 @@ base_libbase_a_SOURCES = \
 	base/compare.h \
 	base/deadline.c base/deadline.h \
 	base/decimal.h \
+	base/size_text.h \
 	base/delta.c base/delta.h \
 	base/error.c base/error.h \
 	base/fail_errno.c base/fail_errno.h \

@@ -2485,7 +2485,7 @@ paths:
       operationId: rebalance
       tags: ["nodes"]
       summary: "Move children until the nodes are balanced"
-      description: "Moves a few children at a time, never two from the same node. Constraints and preferences take priority over the strategy’s goal. `spread`: the replicas of a service are spread over zones and nodes, and beyond that no node has clearly more than another, relative to its weight. `ring`: each child is on the node that its name hashes to. `binpack`: use as few nodes as possible. Children that are temporary, have the policy `hold` or are not running do not move, nor do the replicas of per-node services. Other replicas move within their availability budget. `dry_run` only lists the moves. A new leader continues the rebalance. The `rebalance_done` event and `rebalancing` in `GET /v1/cluster` show when it has finished."
+      description: "Moves a few children at a time, never two from the same node. Constraints and preferences take priority over the strategy’s goal. `spread`: the replicas of a service are spread over zones and nodes, and beyond that no node has clearly more than another, relative to its weight. `ring`: each child is on the node that its name hashes to. `binpack`: use as few nodes as possible. Children that are temporary, have the policy `hold` or are not running do not move, nor do the replicas of per-node services. A child with `same_node_as` moves with its target. No child moves to a node that lacks the memory. Other replicas move within their availability budget. `dry_run` only lists the moves. A new leader continues the rebalance. The `rebalance_done` event and `rebalancing` in `GET /v1/cluster` show when it has finished."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3038,7 +3038,7 @@ components:
         ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer"}}
         groups: {"type": "array", "items": {"type": "string"}}
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        placement: {"type": "object", "properties": {"require": {"type": "array", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
+        placement: {"type": "object", "properties": {"same_node_as": {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}, "require": {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
         partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
         retain_ms: {"type": "integer", "description": "How long the child stays visible after its final exit", "default": 3600000}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
@@ -3194,6 +3194,7 @@ components:
         name: {"type": "string"}
         node: {"type": "string", "description": "The child’s current node", "nullable": true}
         reason: {"type": "string", "description": "Why no node fits", "nullable": true}
+        warnings: {"type": "array", "description": "As in PlanStep", "items": {"type": "string"}}
         nodes:
           type: array
           items:
@@ -3286,7 +3287,7 @@ components:
         modify_index: {"type": "integer"}
     Node:
       type: object
-      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "drain_deadline_at", "lease_remaining_ms", "children", "version", "containment", "weight", "boot_id", "session", "create_index", "modify_index"]
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "drain_deadline_at", "lease_remaining_ms", "children", "version", "containment", "weight", "memory_bytes", "memory_committed_bytes", "boot_id", "session", "create_index", "modify_index"]
       properties:
         name: {"type": "string"}
         id: {"type": "string"}
@@ -3304,6 +3305,8 @@ components:
         version: {"type": "string"}
         containment: {"type": "string", "enum": ["cgroup", "weak"]}
         weight: {"type": "integer", "description": "The node’s share of the children, relative to other nodes"}
+        memory_bytes: {"type": "integer", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it"}
+        memory_committed_bytes: {"type": "integer", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes"}
         boot_id: {"type": "string"}
         session: {"type": "integer"}
         create_index: {"type": "integer"}
@@ -3543,8 +3546,9 @@ components:
         service: {"type": "boolean", "description": "The step is for a service and all its replicas"}
         count: {"type": "integer", "description": "For a service: its replicas after the change", "nullable": true}
         previous_count: {"type": "integer", "description": "For a service: the replicas that exist now", "nullable": true}
-        moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node"}
+        moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there"}
         reason: {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}
+        warnings: {"type": "array", "description": "Sentences about what the spec asks for and the cluster does not have: a label, a node, that much memory, or the child of same_node_as", "items": {"type": "string"}}
     UpdatePolicy:
       type: object
       additionalProperties: false
@@ -3663,6 +3667,7 @@ components:
         containment: {"type": "string"}
         weight: {"type": "integer", "minimum": 1, "maximum": 1000, "default": 1}
         children: {"type": "array", "description": "Every child that may have a live process", "items": {"$ref": "#/components/schemas/LiveChild"}}
+        memory_bytes: {"type": "integer", "minimum": 0, "description": "The memory that is available to all children together. Without it, any limit fits"}
         machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
         instance: {"type": "string", "description": "A random id for this start of the agent"}
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}

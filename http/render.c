@@ -5,6 +5,7 @@
 #include "model/arena.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/memory.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -271,14 +272,15 @@ const char *render_name(const struct child_record *child, const struct node_reco
 
 /* ------------------------------------------------------------------ the others */
 
-char *render_node(const struct node_record *node, const char *state_name, const char *stall,
-                  size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size)
+char *render_node(const struct state *state, const struct node_record *node, const char *stall,
+                  int64_t lease_remaining_ms, size_t *size)
 {
+    struct node_memory memory = state_node_memory(state, node);
     Brood__Node message = BROOD__NODE__INIT;
 
     message.name = node->name;
     message_borrow_fields(&message.base, &node->registration->base);
-    message.state = (char *)state_name;
+    message.state = (char *)state_node_state_name(state, node);
     bool aside = node->aside_reason != NULL;
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
     if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
@@ -286,12 +288,13 @@ char *render_node(const struct node_record *node, const char *state_name, const 
     message.eligible =
         node->eligible && (!aside || node_is_flapping(node)) && !node->draining && !node->leaving;
     message.set_aside = aside;
-    message.penalty = penalty;
+    message.penalty = state_node_penalty(state, node->name, NULL, state_at_ms(state));
     message.has_drain_deadline_at = node->drain_until_ms != 0;
     message.drain_deadline_at = node->drain_until_ms;
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;
     message.lease_remaining_ms = lease_remaining_ms;
-    MESSAGE_SET(&message, children, (uint32_t)child_count);
+    MESSAGE_SET(&message, children, (uint32_t)state_node_child_count(state, node->name));
+    MESSAGE_SET(&message, memory_committed_bytes, memory.assigned + memory.reserved);
     MESSAGE_SET(&message, session, node->session);
     message.has_create_index = message.has_modify_index = true;
     message.create_index = node->create_index;

@@ -29,10 +29,10 @@ char *render_name_text(const struct child_record *child, const struct node_recor
                        size_t *size);
 char *render_external_name(const struct name_record *record, size_t *size);
 
-/* `state_name` as of state_node_state_name; `stall` is the reason where the state has none, or
- * NULL; `lease_remaining_ms` -1: not known; `penalty` of all its children together. */
-char *render_node(const struct node_record *node, const char *state_name, const char *stall,
-                  size_t child_count, uint32_t penalty, int64_t lease_remaining_ms, size_t *size);
+/* With the read lock held. `stall` is the reason where the state has none, or NULL;
+ * `lease_remaining_ms` -1: not known. */
+char *render_node(const struct state *state, const struct node_record *node, const char *stall,
+                  int64_t lease_remaining_ms, size_t *size);
 /* With the read lock held, because `counts` points into the state. `order` may be NULL. */
 char *render_supervisor(const struct supervisor_record *supervisor,
                         const struct supervisor_counts *counts, char **order, size_t *size);

@@ -229,12 +229,8 @@ void response_refusal(struct request *request, const struct apply_result *result
         problem.supervisor = &object;
         request->etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
-        const struct state *state = request_read_lock(request);
-        const char *name = state_node_state_name(state, result->node);
-        size_t children = state_node_child_count(state, result->node->name);
-        uint32_t penalty = state_node_penalty(state, result->node->name, NULL, state_at_ms(state));
+        text = render_node(request_read_lock(request), result->node, NULL, -1, &size);
         request_read_unlock(request);
-        text = render_node(result->node, name, NULL, children, penalty, -1, &size);
         problem.node = &object;
         request->etag = result->node->modify_index;
     } else if (result->name != NULL) {

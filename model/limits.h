@@ -31,6 +31,7 @@
 #define LIMIT_NODE_WEIGHT 1000
 #define LIMIT_LABELS 64
 #define LIMIT_CONSTRAINTS 32
+#define LIMIT_FOLLOW_CHAIN 8      /* links of placement.same_node_as in a row */
 #define LIMIT_TEXT_BYTES 1024     /* a description, a reason */
 #define LIMIT_REPORT_CHILDREN 256 /* statuses in one report */
 /* Packed; its JSON, up to three times as large, fits a body. */

@@ -293,6 +293,21 @@ static bool may_replace_all(struct trial *trial, const char *name)
     return true;
 }
 
+/* A follower reveals its target's node, and has a say in which one the target prefers. A name that
+ * is still free must be one that the token could use itself. */
+static bool may_follow(struct trial *trial, const Brood__ChildSpec *spec,
+                       const struct spec *present)
+{
+    const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
+    if (target == NULL || (present != NULL && g_strcmp0(present->follows, target) == 0))
+        return true;
+    if (state_child(trial->state, target) != NULL)
+        return access_name(trial->state, trial->token, OPERATE, target, trial->fault);
+    struct subject subject = {target, spec->supervisor, spec->groups, spec->n_groups, NULL, 0};
+    return token_allows(trial->token, OPERATE, &subject) ||
+           token_lacks(trial->token, OPERATE, "the child", target, trial->fault);
+}
+
 /* The service or child must be in scope both as it is and as it would be. */
 static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
 {
@@ -324,6 +339,8 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
                                         : exists && spec_in_group(old.newest.spec, spec->groups[i]);
         if (!is_member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
     }
+    if (!may_follow(trial, spec, exists ? old.newest.spec : NULL))
+        return blame(trial, "/placement/same_node_as");
     /* The replicas of a service are found in the group of its name. */
     if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
         !may_enter(trial, spec->name))

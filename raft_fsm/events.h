@@ -29,6 +29,7 @@ struct event {
     uint32_t incarnation;
     int32_t pid;
     bool assignment; /* the node's assignments have changed: agents that wait for them are woken */
+    bool frees_memory; /* a child has given up memory that was reserved for it (memory.h) */
     char name_bytes[];
 };
 /* Both return one reference, and copy the strings or take them from the cache. The caller counts

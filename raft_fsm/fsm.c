@@ -186,10 +186,12 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
         per_node_review(state);
         sibling_restarts_advance(state);
         deployments_advance(state);
+        followers_advance(state);
         moves_advance(state);
         places_review(state);
     } while (g_tree_nnodes(state->deployments->touched) > 0 ||
              g_tree_nnodes(state->services->touched_nodes) > 0 ||
+             g_tree_nnodes(state->touched_followers) > 0 ||
              waiting_moves_are_touched(state->waiting_moves));
     state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)

@@ -36,6 +36,8 @@ const char *child_check_invariants(const struct child_record *child)
         return "no node fits a child that is not pending";
     if (child->node == NULL) {
         if (child->want_down) return "a child is stopping nowhere";
+        if (child->memory_bytes != 0 && !child_wants_to_run(child))
+            return "memory is reserved for a child that is not to run";
         if (child->pid != 0) return "a child has a pid but no node";
         if (child->state == BROOD__CHILD_STATE__RUNNING ||
             child->state == BROOD__CHILD_STATE__STARTING ||
@@ -59,7 +61,8 @@ const char *child_check_invariants(const struct child_record *child)
 struct audit {
     const struct state *state;
     const char *broken;
-    size_t assigned, supervised, members, overlapping, apart, names;
+    size_t assigned, supervised, members, overlapping, apart, names, followers;
+    GHashTable *memory;
 };
 
 static void audit_groups(struct audit *audit, const struct child_record *child)
@@ -69,6 +72,16 @@ static void audit_groups(struct audit *audit, const struct child_record *child)
         if (!groups_has(audit->state->groups, groups->pdata[i], child))
             audit->broken = "a group's members are not the state's";
     audit->members += groups->len;
+}
+
+static void audit_placement(struct audit *audit, const struct child_record *child)
+{
+    memory_sums_count(audit->memory, child, true);
+    if (child->spec->follows == NULL) return;
+    void *indexed = NULL;
+    audit->followers += 1;
+    if (!g_tree_lookup_extended(audit->state->followers, child, &indexed, NULL) || indexed != child)
+        audit->broken = "a target's followers are not the state's";
 }
 
 static bool audit_child(const struct child_record *child, void *data)
@@ -119,6 +132,7 @@ static bool audit_child(const struct child_record *child, void *data)
     audit->overlapping += child->rare->n_overlaps > 0;
     audit->apart += child->spec->apart;
     if (audit->broken == NULL) audit_groups(audit, child);
+    if (audit->broken == NULL) audit_placement(audit, child);
     return audit->broken == NULL;
 }
 
@@ -204,7 +218,8 @@ static const char *lease_check_invariants(const struct state *state)
 
 const char *state_check_invariants(const struct state *state)
 {
-    struct audit audit = {.state = state};
+    g_autoptr(GHashTable) memory = memory_sums_new();
+    struct audit audit = {.state = state, .memory = memory};
     state_each_child(state, NULL, audit_child, &audit);
     if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
     if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
@@ -221,6 +236,10 @@ const char *state_check_invariants(const struct state *state)
         return "more or fewer children may live twice than are counted";
     if (audit.apart != state->apart)
         return "more or fewer children keep apart from others than are counted";
+    if (audit.followers != (size_t)g_tree_nnodes(state->followers))
+        return "more or fewer children follow others than are indexed";
+    if (!memory_sums_equal(memory, state->memory))
+        return "the memory that is committed on a node is not the sum of its children's";
     if (audit.members != groups_member_total(state->groups))
         return "the groups hold more or fewer members than the state";
     if (audit.names != state_name_count(state))

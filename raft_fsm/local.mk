@@ -8,12 +8,15 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/events.c raft_fsm/events.h \
 	raft_fsm/external_names.c \
 	raft_fsm/flapping.c raft_fsm/flapping.h \
+	raft_fsm/followers.c raft_fsm/followers.h \
 	raft_fsm/format.h \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/groups.c \
 	raft_fsm/invariants.c \
+	raft_fsm/memory.c raft_fsm/memory.h \
 	raft_fsm/name_set.c raft_fsm/name_set.h \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
+	raft_fsm/placement_warnings.c raft_fsm/placement_warnings.h \
 	raft_fsm/records.c raft_fsm/records.h \
 	raft_fsm/state.c raft_fsm/state.h \
 	raft_fsm/state_internal.h \
@@ -38,6 +41,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/prefetch.c \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/restarts.c \
+	raft_fsm/commands/same_node_as.c \
 	raft_fsm/commands/secrets.c \
 	raft_fsm/commands/services.c \
 	raft_fsm/commands/sibling_order.c \

@@ -82,9 +82,12 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->handoff_timeout_ms = message->handoff_timeout_ms;
     const Brood__Placement *placement = message->placement;
     spec->apart = placement != NULL && placement->n_apart_from > 0;
+    spec->follows = placement != NULL ? g_strdup(placement->same_node_as) : NULL;
+    spec->memory_bytes = message->limits != NULL ? message->limits->memory_bytes : 0;
     spec->constrained =
-        placement != NULL && (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
-                              placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
+        placement != NULL &&
+        (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
+         spec->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
     spec_copy_blobs(spec, message);
     spec->group_count = (uint32_t)message->n_groups;
     if (message->n_groups == 0) return;
@@ -138,6 +141,7 @@ void spec_unref(struct spec *spec)
 {
     if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
     g_strfreev(spec->blobs);
+    g_free(spec->follows);
     for (size_t i = 0; i < spec->group_count; i++)
         g_free(spec->groups[i]);
     g_free(spec->groups);
@@ -415,6 +419,11 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
 bool child_is_unplaced(const struct child_record *child)
 {
     return child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0';
+}
+
+bool child_wants_to_run(const struct child_record *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0;
 }
 
 bool child_serves(const struct child_record *child)

@@ -84,6 +84,9 @@ struct state *state_new(void)
     state->waiting_moves = waiting_moves_new();
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
+    state->followers = followers_new();
+    state->touched_followers = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->memory = memory_sums_new();
     state->tokens = tokens_new();
     state->external = external_names_new();
     state->era.number = 1;
@@ -109,6 +112,9 @@ void state_free(struct state *state)
     deployments_free(state->deployments);
     services_free(state->services);
     g_tree_unref(state->owned);
+    g_tree_unref(state->followers);
+    g_tree_unref(state->touched_followers);
+    g_hash_table_unref(state->memory);
     tokens_free(state->tokens);
     external_names_free(state->external);
     g_hash_table_unref(state->names);
@@ -413,7 +419,8 @@ const char *node_unmet_constraint(const struct node_record *node, const Brood__C
     struct constraint parsed;
     for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_require; i++) {
         if (!constraint_parse(spec->placement->require[i], &parsed) ||
-            !constraint_holds(&parsed, node->registration->labels, node->registration->n_labels)) {
+            !constraint_holds(&parsed, node->name, node->registration->labels,
+                              node->registration->n_labels)) {
             return spec->placement->require[i];
         }
     }
@@ -453,7 +460,7 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
 {
     const char *pinned = child->rare->pinned_node;
     if (pinned == NULL || strcmp(pinned, node->name) == 0)
-        return find_refusal(node, pinned != NULL, spec, constraint);
+        return find_refusal(node, pinned != NULL || child->spec->follows != NULL, spec, constraint);
     if (constraint != NULL) *constraint = NULL;
     return "it belongs to another node";
 }

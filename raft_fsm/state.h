@@ -19,10 +19,12 @@
  * records of one generation, and by all replicas of one revision. */
 struct spec {
     gatomicrefcount references;
-    uint32_t size;    /* of `packed` */
-    char *supervisor; /* behind `packed`, like the next two */
-    char *owner;      /* or NULL */
-    char *service;    /* whose template it is, or NULL */
+    uint32_t size;         /* of `packed` */
+    char *supervisor;      /* behind `packed`, like the next two */
+    char *owner;           /* or NULL */
+    char *service;         /* whose template it is, or NULL */
+    char *follows;         /* placement.same_node_as, or NULL */
+    uint64_t memory_bytes; /* its limit; 0: none */
     Brood__RestartPolicy restart;
     Brood__PartitionPolicy partition;
     int64_t retain_ms;
@@ -102,6 +104,7 @@ struct child_record {
     uint64_t epoch;
     uint64_t assigned_generation;
     uint64_t wanted_index; /* when the agent's view of this assignment last changed */
+    uint64_t memory_bytes; /* the limit with which it was placed; see memory.h */
 
     /* The agent's last report; kept after the assignment has ended. */
     uint32_t incarnation;
@@ -140,6 +143,8 @@ struct spec *child_assigned_spec(const struct child_record *child);
  * surge replica shares a spec that has another name. With a NULL `arena`, for message_free. */
 Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const struct spec *spec,
                                     ProtobufCAllocator *arena);
+/* Is it desired to run, and has neither completed nor finally failed? */
+bool child_wants_to_run(const struct child_record *child);
 /* Is it ready, and not about to be stopped? Accepts NULL. */
 bool child_serves(const struct child_record *child);
 /* The same, and with its newest spec. */
@@ -338,7 +343,8 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
                                const char **constraint);
 
 /* The same for a particular child. A replica of a per-node service is refused by all nodes but its
- * own, which takes it even while it is draining, not eligible or set aside. */
+ * own, which takes it even while it is draining, not eligible or set aside. So does the node of a
+ * follower's target; which node that is, follower_refusal decides. */
 const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
                                const Brood__ChildSpec *spec, const char **constraint);
 

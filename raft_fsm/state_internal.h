@@ -5,6 +5,8 @@
 #include "raft_fsm/blobs.h"
 #include "raft_fsm/child_map.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/followers.h"
+#include "raft_fsm/memory.h"
 #include "raft_fsm/penalties.h"
 #include "raft_fsm/records.h"
 #include "raft_fsm/services/waiting_moves.h"
@@ -47,6 +49,18 @@ void groups_remove(struct groups *groups, const struct child_record *child);
 bool groups_has(const struct groups *groups, const char *group, const struct child_record *child);
 /* Of all groups together. */
 size_t groups_member_total(const struct groups *groups);
+
+/* raft_fsm/memory.c: the sums of each node, by its name. For g_hash_table_unref. */
+GHashTable *memory_sums_new(void);
+void memory_sums_count(GHashTable *sums, const struct child_record *child, bool one_more);
+bool memory_sums_equal(GHashTable *a, GHashTable *b);
+/* Whether the change frees memory that was reserved. Either record may be NULL. */
+bool memory_reservation_shrinks(const struct child_record *old, const struct child_record *next);
+
+/* raft_fsm/followers.c: marks the followers that the change of a child concerns, for
+ * followers_advance. Either record may be NULL. */
+void followers_note_child(struct state *state, const struct child_record *old,
+                          const struct child_record *next);
 
 /* raft_fsm/external_names.c: what is registered for things that brood does not run. */
 struct external_names;
@@ -107,7 +121,10 @@ struct state {
     struct groups *groups;
     struct services *services;
     struct deployments *deployments;
-    GTree *owned; /* the records of children that have an owner, by owner and name */
+    GTree *owned;             /* the records of children that have an owner, by owner and name */
+    GTree *followers;         /* see followers_new */
+    GTree *touched_followers; /* names; empty between two commands */
+    GHashTable *memory;       /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
     struct waiting_moves *waiting_moves;

@@ -52,8 +52,8 @@ static void count_on_node(struct supervisor_slot *supervisor, const char *node, 
                             GSIZE_TO_POINTER(count));
 }
 
-/* Updates the counters and the indexes of owners and waiting moves for one child, and marks a
- * restart of siblings as able to advance. */
+/* Updates the counters and the indexes of owners, followers and waiting moves for one child, and
+ * marks a restart of siblings as able to advance. */
 static void count_child(struct state *state, struct supervisor_slot *supervisor,
                         const struct child_record *child, bool one_more)
 {
@@ -62,6 +62,10 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
     if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
     else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
+    if (child->spec->follows != NULL && one_more)
+        g_tree_insert(state->followers, (void *)child, NULL);
+    else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
+    memory_sums_count(state->memory, child, one_more);
     if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
@@ -188,6 +192,7 @@ static void add_child_event(struct state *state, const char *type, const struct 
         .incarnation = shown->incarnation,
         .pid = next != NULL ? next->pid : 0,
         .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
+        .frees_memory = memory_reservation_shrinks(old, next),
     };
     state_emit(state, &event);
 }
@@ -225,6 +230,7 @@ static void note_departure(struct state *state, const struct child_record *old,
 
 void state_store_child(struct state *state, struct child_record *next, const char *type)
 {
+    if (next->node == NULL && !child_wants_to_run(next)) next->memory_bytes = 0;
     const char *fault = child_check_invariants(next);
     const struct child_record *old = state_child(state, next->name);
     g_assert(next != old); /* stored records are immutable */
@@ -236,12 +242,14 @@ void state_store_child(struct state *state, struct child_record *next, const cha
     state->children_index = state->revision;
     if (old == NULL || old->generation != next->generation || old->removing != next->removing)
         state->specs_index = state->revision;
+    if (type == NULL && memory_reservation_shrinks(old, next)) type = "state"; /* for the leader */
     if (type != NULL) {
         g_autofree char *restarted = restart_reason(old, next);
         add_child_event(state, type, old, next, next->reason[0] != '\0' ? next->reason : restarted);
     }
     touch_places(state, old, next);
     note_departure(state, old, next);
+    followers_note_child(state, old, next);
     workloads_note_child(state, old, next);
     waiting_moves_note_child(state->waiting_moves, old, next);
     deployments_note_child(state, old, next);
@@ -258,6 +266,7 @@ void state_remove_child(struct state *state, const char *name)
     state->specs_index = state->revision;
     add_child_event(state, "removed", old, NULL, NULL);
     note_departure(state, old, NULL);
+    followers_note_child(state, old, NULL);
     waiting_moves_note_child(state->waiting_moves, old, NULL);
     deployments_note_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));

@@ -173,7 +173,7 @@ export class ChildDrawer {
       ended || child.desired === 'stopped' ? ['start', 'Start'] : ['stop', 'Stop'],
       ended ? null : ['restart', 'Restart'],
       child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
-      ended ? null : ['move', 'Move'],
+      ended || child.spec.placement?.same_node_as ? null : ['move', 'Move'],
       child.spec.service ? null : ['remove', 'Remove'],
     ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
     const key = wanted.map(([kind]) => kind).join();
@@ -207,6 +207,13 @@ export class ChildDrawer {
             ? element('a', {href: `#/children?node=${encodeURIComponent(child.node)}`}, child.node)
             : '–'
       ],
+      spec.placement?.same_node_as
+          ? [
+              'Same node as',
+              element('a', {href: `#/child/${encodeURIComponent(spec.placement.same_node_as)}`},
+                  spec.placement.same_node_as)
+            ]
+          : null,
       ['PID', child.pid ? String(child.pid) : '–'],
       ['running', 'stopping'].includes(child.state) && child.started_at
           ? ['Running for', timeElement(child.started_at, formatAge)]

@@ -1,7 +1,7 @@
 // cluster.js — servers, nodes and recent events.
 
 import {may} from './access.js';
-import {absoluteTime, clockTime, element, formatNumber, plural, serviceAddress, setText, stateElement} from './format.js';
+import {absoluteTime, clockTime, element, formatBytes, formatNumber, plural, serviceAddress, setText, stateElement} from './format.js';
 
 const events_shown = 100;
 
@@ -135,6 +135,9 @@ export class ClusterView {
     setText(part(item, 'lease-text'), leaseText(node));
     setText(part(item, 'detail'), [
       plural(node.children ?? 0, 'child', 'children'), node.address,
+      node.memory_bytes
+          ? `${formatBytes(node.memory_committed_bytes)} of ${formatBytes(node.memory_bytes)} committed`
+          : '',
       this.#store.cluster?.witnesses?.includes(node.name) ? 'witness' : '',
       node.containment === 'weak' ? 'weak containment' : '',
       node.set_aside                            ? 'set aside'

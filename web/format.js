@@ -28,6 +28,10 @@ export const serviceAddress = (name) => `#/children?service=${encodeURIComponent
 const numbers = new Intl.NumberFormat('en');
 export const formatNumber = (number) => numbers.format(number);
 
+export const formatBytes = (bytes) => bytes < 2 ** 30
+    ? `${Math.floor(bytes / 2 ** 20)}\u00a0MiB`
+    : `${formatNumber(Math.floor(bytes / 2 ** 30 * 100) / 100)}\u00a0GiB`;
+
 export function plural(count, one, many = one + 's') {
   return `${formatNumber(count)} ${count === 1 ? one : many}`;
 }

@@ -154,6 +154,10 @@ static bool check_options(void)
                          key);
             return false;
         }
+        if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, options.name) != 0) {
+            command_fail(EXIT_USAGE, "--label: '" LABEL_NODE "' is reserved for the node's name");
+            return false;
+        }
     }
     return true;
 }

@@ -321,7 +321,8 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
     if (waits) api_learn_servers(api);
     int exit_code = post(api, set, &report);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *ids = deployment_ids(report);
+    g_autofree char *ids = deployment_ids(report), *warnings = plan_warnings(report);
+    fputs(warnings, stderr);
     if (options.detach && global_options.output != OUTPUT_JSON) {
         puts(g_strdelimit(ids, " ", '\n'));
         return exit_code;

@@ -241,6 +241,8 @@ static int find_differences(const struct invocation *call, cJSON **report)
 static void print_differences(const cJSON *report)
 {
     const cJSON *step = NULL;
+    g_autofree char *warnings = plan_warnings(report);
+    fputs(warnings, stderr);
     if (global_options.output == OUTPUT_JSON) {
         show_json(report);
     } else if (global_options.output == OUTPUT_NAME) {

@@ -1,6 +1,7 @@
 /* nodes, nodes set, nodes rm, nodes confirm-dead, drain, undrain, rebalance: list the nodes;
  * change, remove or empty one; spread the children evenly. */
 #include "base/message.h"
+#include "base/size_text.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
@@ -27,6 +28,15 @@ static void cell_lease(struct table *table, const cJSON *remaining_ms)
     else table_add(table, NULL);
 }
 
+/* What is committed, and what the node has. */
+static void cell_memory(struct table *table, const cJSON *node)
+{
+    uint64_t committed = (uint64_t)json_number(node, "memory_committed_bytes");
+    uint64_t capacity = (uint64_t)json_number(node, "memory_bytes");
+    if (capacity == 0) table_add(table, NULL);
+    else table_add_format(table, "%s/%s", size_text(committed).text, size_text(capacity).text);
+}
+
 static const struct column node_columns[] = {
     {"NAME", "name", cell_text},
     {"STATE", "state", cell_state},
@@ -34,6 +44,7 @@ static const struct column node_columns[] = {
     {"CHILDREN", "children", cell_number},
     {"LEASE", "lease_remaining_ms", cell_lease},
     {"ELIGIBLE", "eligible", cell_yes_no},
+    {"MEMORY", NULL, cell_memory},
     {"LABELS", "labels", cell_pairs},
     {"CONTAINMENT", "containment", cell_text},
     {"VERSION", "version", cell_text},
@@ -52,7 +63,9 @@ const struct command nodes_command = {
     .name = "nodes",
     .summary = "List the nodes",
     .usage = "[OPTION...]",
-    .description = "Lists the nodes, problems first.",
+    .description =
+        "Lists the nodes, problems first. MEMORY is the sum of the children's memory limits,\n"
+        "and what the node has for them.",
     .run = run_nodes,
 };
 

@@ -1,5 +1,6 @@
 /* run: one child from the command line. */
 #include "cli/command.h"
+#include "cli/manifest/plan_text.h"
 #include "cli/options/spec_options.h"
 #include "cli/output/show.h"
 #include "cli/wait/job.h"
@@ -126,6 +127,17 @@ static bool prints_progress(void)
     return output_is_for_people() && !options.attach; /* then all that is printed is the job's */
 }
 
+/* A dry run responds with them; a write responds with the child, whose placement has them. */
+static void print_warnings(struct api *api, const cJSON *spec, const struct api_response *written)
+{
+    if (json_member(spec, "placement") == NULL && json_member(spec, "limits") == NULL) return;
+    g_autofree char *path = api_path("/v1/children/", json_string(spec, "name"), "?explain");
+    g_auto(api_response) placing = {0};
+    if (!options.dry_run && !api_get(api, path, &placing)) return;
+    g_autofree char *warnings = plan_step_warnings(options.dry_run ? written->json : placing.json);
+    fputs(warnings, stderr);
+}
+
 /* Writes the spec, and sees to it that this leads to a run. */
 static bool begin(struct api *api, const cJSON *spec, struct former *former,
                   struct api_response *response)
@@ -134,7 +146,10 @@ static bool begin(struct api *api, const cJSON *spec, struct former *former,
     if (!options.new && !options.dry_run) *former = get_former(api, name);
     if (!put_child(api, spec, response)) return false;
     if (prints_progress()) printf("%s: %s\n", name, outcome(response));
+    if (prints_progress() && options.dry_run && json_string(response->json, "reason") != NULL)
+        printf("%s: %s\n", name, json_string(response->json, "reason"));
     fflush(stdout);
+    print_warnings(api, spec, response);
     if (!former->over || !is_over(response->json) ||
         former->epoch != (uint64_t)json_number(response->json, "epoch"))
         return !refuse_second_run(name, former, response);

@@ -29,6 +29,31 @@ char *plan_left_over(const cJSON *report)
                            count, count == 1 ? "es" : "", names);
 }
 
+char *plan_step_warnings(const cJSON *step)
+{
+    GString *text = g_string_new(NULL);
+    const cJSON *warning = NULL;
+    cJSON_ArrayForEach(warning, json_member(step, "warnings"))
+    {
+        if (!cJSON_IsString(warning)) continue;
+        g_autofree char *safe = text_for_terminal(warning->valuestring);
+        g_string_append_printf(text, "warning: %s: %s\n", json_string_or_empty(step, "name"), safe);
+    }
+    return g_string_free(text, FALSE);
+}
+
+char *plan_warnings(const cJSON *report)
+{
+    GString *text = g_string_new(NULL);
+    const cJSON *step = NULL;
+    cJSON_ArrayForEach(step, json_member(report, "plan"))
+    {
+        g_autofree char *lines = plan_step_warnings(step);
+        g_string_append(text, lines);
+    }
+    return g_string_free(text, FALSE);
+}
+
 /* One line that begins with its mark, so no value can end Markdown's code block. */
 static void add_line(GString *text, enum plan_style style, char mark, const char *line)
 {

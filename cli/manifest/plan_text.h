@@ -19,4 +19,9 @@ unsigned plan_count(const cJSON *report, const char *action);
  * "". */
 char *plan_left_over(const cJSON *report);
 
+/* A line "warning: NAME: …" for each of the `warnings` of a step or of a placement; and the same
+ * for all steps of a report. For g_free. */
+char *plan_step_warnings(const cJSON *step);
+char *plan_warnings(const cJSON *report);
+
 #endif

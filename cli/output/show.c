@@ -266,6 +266,7 @@ static void show_spec(const cJSON *spec)
     pairs_field("meta", json_member(spec, "meta"));
     pairs_field("limited to", json_member(spec, "limits"));
     words_field("require", json_member(json_member(spec, "placement"), "require"));
+    field("same node as", "%s", json_string_or(json_member(spec, "placement"), "same_node_as", ""));
     field("restart", "%s", json_string_or(spec, "restart", ""));
     check_field("readiness", json_member(spec, "ready"));
     check_field("health", json_member(spec, "health"));

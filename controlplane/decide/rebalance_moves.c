@@ -5,6 +5,8 @@
 #include "controlplane/decide/spread.h"
 #include "model/arena.h"
 #include "model/limits.h"
+#include "raft_fsm/followers.h"
+#include "raft_fsm/memory.h"
 #include "raft_fsm/services/waiting_moves.h"
 #include <string.h>
 
@@ -14,10 +16,11 @@
 
 struct place {
     const struct node_record *node;
-    size_t children;    /* after the moves in flight and those found so far */
-    GPtrArray *movable; /* const struct child_record *; NULL: not fetched yet */
-    guint next;         /* of these: the first that has not been examined */
-    bool done;          /* it has none to give */
+    size_t children;           /* after the moves in flight and those found so far */
+    struct node_memory memory; /* with that of the children that arrive */
+    GPtrArray *movable;        /* const struct child_record *; NULL: not fetched yet */
+    guint next;                /* of these: the first that has not been examined */
+    bool done;                 /* it has none to give */
 };
 
 struct search {
@@ -47,6 +50,7 @@ static bool add_place(const struct node_record *node, void *data)
     struct place *place = g_new0(struct place, 1);
     place->node = node;
     place->children = state_node_child_count(search->state, node->name);
+    place->memory = state_node_memory(search->state, node);
     g_ptr_array_add(search->places, place);
     g_hash_table_insert(search->by_name, node->name, place);
     return true;
@@ -81,7 +85,7 @@ bool rebalance_may_move(const struct child_record *child)
 {
     return child->node != NULL && !rebalance_is_leaving(child) &&
            child->rare->pinned_node == NULL && !child->rare->surge &&
-           child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child->spec->follows == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !child->held &&
            child->spec->partition != BROOD__PARTITION_POLICY__HOLD;
@@ -114,6 +118,8 @@ struct mover {
     Brood__Placement__Strategy strategy;
     GHashTable *apart;
     struct spread *spread; /* of its service, without itself; NULL: it is not spread */
+    size_t size;           /* itself and the followers that come along */
+    uint64_t memory_bytes; /* that they need */
     bool only_fit;         /* evenness alone is no reason yet */
 };
 
@@ -132,7 +138,8 @@ static bool is_open(const struct search *search, const struct mover *mover,
     const char *node = place->node->name;
     if (state_node_refuses(place->node, mover->spec, NULL) != NULL ||
         node_is_flapping(place->node) || node_is_too_old(place->node, mover->child->spec->level) ||
-        place->children >= LIMIT_NODE_CHILDREN ||
+        place->children + mover->size > LIMIT_NODE_CHILDREN ||
+        mover->memory_bytes > memory_free_for(place->memory, mover->child, mover->memory_bytes) ||
         state_node_penalty(search->state, node, mover->child->name, state_at_ms(search->state)) >
             0) {
         return false;
@@ -179,7 +186,7 @@ static bool improves(const struct mover *mover, const struct place *from, const 
         return scheduler_ring_score(mover->child->name, to->node) >
                scheduler_ring_score(mover->child->name, from->node);
     case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(to, 0, from, 0) > 0;
-    default: return !mover->only_fit && compare_load(from, 0, to, 1) > 0;
+    default: return !mover->only_fit && compare_load(from, 0, to, mover->size) > 0;
     }
 }
 
@@ -211,16 +218,18 @@ static struct place *find_target(const struct search *search, const struct mover
     return best;
 }
 
-static void add_move(struct search *search, const struct child_record *child, struct place *from,
+static void add_move(struct search *search, const struct mover *mover, struct place *from,
                      struct place *to)
 {
+    const struct child_record *child = mover->child;
     Brood__Move *move = message_new(&brood__move__descriptor);
     move->name = g_strdup(child->name);
     move->from = g_strdup(from->node->name);
     move->to = g_strdup(to->node->name);
     g_ptr_array_add(search->result->moves, move);
-    from->children -= 1;
-    to->children += 1;
+    from->children -= MIN(mover->size, from->children);
+    to->children += mover->size;
+    to->memory.reserved += mover->memory_bytes;
     g_hash_table_add(search->moved, child->name);
     search->fewest_of = NULL;
 }
@@ -232,6 +241,9 @@ static bool try_child(struct search *search, const struct child_record *child, s
     struct arena arena;
     struct mover mover = {.child = child, .only_fit = only_fit};
     if (g_hash_table_contains(search->moved, child->name)) return false;
+    struct following following = state_following(search->state, child);
+    mover.size = 1 + following.children;
+    mover.memory_bytes = child->spec->memory_bytes + following.memory_bytes;
     arena_begin(&arena);
     if (child->spec->constrained) {
         mover.spec = spec_unpack_in(child->spec, &arena.allocator);
@@ -243,7 +255,7 @@ static bool try_child(struct search *search, const struct child_record *child, s
     if (mover.spread != NULL) spread_add(mover.spread, from->node, -1);
     struct place *to = find_target(search, &mover, from);
     if (mover.spread != NULL) spread_add(mover.spread, (to != NULL ? to : from)->node, 1);
-    if (to != NULL) add_move(search, child, from, to);
+    if (to != NULL) add_move(search, &mover, from, to);
     if (mover.apart != NULL) g_hash_table_unref(mover.apart);
     arena_end(&arena);
     return to != NULL;
@@ -356,7 +368,9 @@ static bool give_one(struct search *search, struct place *place)
     }
     while (place->next < place->movable->len) {
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
-        bool particular = is_particular(child);
+        struct following following = state_following(search->state, child);
+        bool particular = is_particular(child) || following.children > 0 ||
+                          child->spec->memory_bytes + following.memory_bytes > 0;
         if (g_hash_table_contains(search->moved, child->name)) continue;
         if (particular && search->comparisons >= COMPARISONS_MAX) {
             search->result->cut_short = true;

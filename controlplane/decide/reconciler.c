@@ -6,6 +6,7 @@
 #include "controlplane/decide/scheduler.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/followers.h"
 #include <string.h>
 
 /* Up to this many unplaced children are retried whenever room may have appeared. If there are more,
@@ -25,6 +26,7 @@ struct reconciler {
     GTree *due;           /* struct due → itself: children that wait for a time */
     GHashTable *due_of;   /* name → its struct due */
     GHashTable *unplaced; /* records that fit nowhere; retried when room may have appeared */
+    GTree *followers;     /* those of them that have a target; retried when that changes */
     bool freed;           /* such a retry was put off */
     uint64_t retried_ms;  /* the last delayed retry */
     GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
@@ -68,6 +70,7 @@ struct reconciler *reconciler_new(void)
     reconciler->due_of = g_hash_table_new(g_str_hash, g_str_equal);
     reconciler->unplaced =
         g_hash_table_new_full(hash_name, has_same_name, (GDestroyNotify)child_unref, NULL);
+    reconciler->followers = followers_new();
     reconciler->reasons = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, message_free);
     reconciler->lost = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_queue_init(&reconciler->list);
@@ -81,6 +84,7 @@ void reconciler_free(struct reconciler *reconciler)
     g_hash_table_unref(reconciler->listed);
     g_hash_table_unref(reconciler->due_of);
     g_tree_unref(reconciler->due);
+    g_tree_unref(reconciler->followers);
     g_hash_table_unref(reconciler->unplaced);
     g_hash_table_unref(reconciler->reasons);
     g_hash_table_unref(reconciler->lost);
@@ -117,8 +121,7 @@ static void set_due(struct reconciler *reconciler, const char *name, uint64_t at
 
 static bool wants_placement(const struct child_record *child)
 {
-    return child->node == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-           child->rare->ended_at_ms == 0 && child->rare->turn != TURN(WAITS);
+    return child->node == NULL && child_wants_to_run(child) && child->rare->turn != TURN(WAITS);
 }
 
 /* When an ended child's record expires; 0: never. */
@@ -141,6 +144,7 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
 {
     g_queue_clear(&reconciler->list);
     g_hash_table_remove_all(reconciler->listed);
+    g_tree_remove_all(reconciler->followers);
     g_hash_table_remove_all(reconciler->unplaced);
     g_hash_table_remove_all(reconciler->reasons);
     g_hash_table_remove_all(reconciler->due_of);
@@ -158,9 +162,17 @@ static void list_unplaced(struct reconciler *reconciler)
         list_child(reconciler, ((const struct child_record *)child)->name);
 }
 
-/* A child has left a node, or may have left a group that others keep apart from. */
+static bool list_follower(const struct child_record *child, void *reconciler)
+{
+    list_child(reconciler, child->name);
+    return true;
+}
+
+/* A child has given up memory, has left a node, or may have left a group that others keep apart
+ * from. */
 static bool may_free_a_place(const struct event *event)
 {
+    if (event->frees_memory) return true;
     if (event->previous_node == NULL) return false;
     return event->node == NULL || strcmp(event->type, "group_left") == 0 ||
            strcmp(event->type, "updated") == 0;
@@ -173,6 +185,7 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
          * have ended. */
         if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name))
             list_child(reconciler, event->name);
+        followers_each(reconciler->followers, event->name, list_follower, reconciler);
         guint waiting = g_hash_table_size(reconciler->unplaced);
         if (waiting == 0 || !may_free_a_place(event)) return;
         if (waiting <= RETRIED_AT_ONCE) list_unplaced(reconciler);
@@ -244,6 +257,8 @@ static void decide_placement(struct round *round, const struct child_record *chi
         allowed ? scheduler_choose(round->scheduler, child, reason, sizeof reason) : NULL;
     if (node == NULL) {
         g_hash_table_add(round->reconciler->unplaced, child_ref(child));
+        if (child->spec->follows != NULL)
+            g_tree_insert(round->reconciler->followers, (void *)child, NULL);
         if (child->state == BROOD__CHILD_STATE__PENDING && strcmp(child->reason, reason) == 0)
             return;
     }
@@ -274,10 +289,19 @@ static void decide_forget(struct round *round, const struct child_record *child,
     g_ptr_array_add(round->forget, item);
 }
 
+static void forget_unplaced(struct reconciler *reconciler, const char *name)
+{
+    const struct child_record *child =
+        g_hash_table_lookup(reconciler->unplaced, &(struct child_record){.name = (char *)name});
+    if (child == NULL) return;
+    if (child->spec->follows != NULL) g_tree_remove(reconciler->followers, child);
+    g_hash_table_remove(reconciler->unplaced, child);
+}
+
 static void decide(struct round *round, const char *name)
 {
     const struct child_record *child = state_child(round->state, name);
-    g_hash_table_remove(round->reconciler->unplaced, &(struct child_record){.name = (char *)name});
+    forget_unplaced(round->reconciler, name);
     g_hash_table_remove(round->reconciler->reasons, name);
     forget_due(round->reconciler, name);
     if (child == NULL) return;

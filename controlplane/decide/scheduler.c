@@ -6,6 +6,9 @@
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/followers.h"
+#include "raft_fsm/memory.h"
+#include "raft_fsm/placement_warnings.h"
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,9 +17,12 @@
 
 struct candidate {
     const struct node_record *node;
-    size_t children;        /* with those chosen in this round */
-    const char *refusal;    /* of the present choice; NULL: fits */
-    const char *constraint; /* that it does not meet; NULL: it is refused for something else */
+    size_t children;           /* with those chosen in this round */
+    const char *refusal;       /* of the present choice; NULL: fits */
+    const char *constraint;    /* that it does not meet; NULL: it is refused for something else */
+    struct node_memory memory; /* see memory_of */
+    bool lacks_memory;         /* that is its refusal */
+    bool fits_followers;       /* it has memory for them too */
     unsigned preferred;
     struct peers peers;  /* of this child; none unless it is a replica that is spread */
     bool penalised;      /* some child may have a penalty there */
@@ -38,12 +44,14 @@ struct scheduler {
     /* Zone → GSequence of its candidates that take children, the best first. Made on demand. */
     GHashTable *rankings;
     const struct spread *ranked; /* whose peers the rankings are sorted by; NULL: none */
+    struct node_survey survey;
+    uint64_t followers_bytes; /* the memory of those that follow the present child */
 };
 
 struct scheduler *scheduler_new(const struct state *state)
 {
     struct scheduler *scheduler = g_new0(struct scheduler, 1);
-    scheduler->state = state;
+    scheduler->state = scheduler->survey.state = state;
     scheduler->candidates =
         g_array_sized_new(FALSE, FALSE, sizeof(struct candidate), (guint)state_node_count(state));
     scheduler->chosen = g_array_new(FALSE, FALSE, sizeof(struct chosen));
@@ -63,7 +71,16 @@ void scheduler_free(struct scheduler *scheduler)
     g_array_unref(scheduler->chosen);
     g_hash_table_unref(scheduler->spreads);
     g_clear_pointer(&scheduler->rankings, g_hash_table_unref);
+    node_survey_clear(&scheduler->survey);
     g_free(scheduler);
+}
+
+/* With the choices of this round. It is looked up for the first child that has a limit. */
+static struct node_memory *memory_of(const struct scheduler *scheduler, struct candidate *candidate)
+{
+    if (candidate->memory.node == NULL)
+        candidate->memory = state_node_memory(scheduler->state, candidate->node);
+    return &candidate->memory;
 }
 
 unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildSpec *spec)
@@ -73,7 +90,7 @@ unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildS
     if (spec == NULL || spec->placement == NULL) return 0;
     for (size_t i = 0; i < spec->placement->n_prefer; i++) {
         if (constraint_parse(spec->placement->prefer[i], &constraint) &&
-            constraint_holds(&constraint, node->registration->labels,
+            constraint_holds(&constraint, node->name, node->registration->labels,
                              node->registration->n_labels)) {
             count++;
         }
@@ -113,8 +130,38 @@ static GArray *count_refusals(const GArray *candidates)
     return counted;
 }
 
+/* Of the nodes that lack only memory, the one that has the most free. */
+static const struct candidate *find_nearest_miss(const struct scheduler *scheduler,
+                                                 const struct child_record *child)
+{
+    const struct candidate *nearest = NULL;
+    uint64_t needed = child->spec->memory_bytes;
+    for (guint i = 0; i < scheduler->candidates->len; i++) {
+        const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
+        if (at->lacks_memory &&
+            (nearest == NULL || memory_free_for(at->memory, child, needed) >
+                                    memory_free_for(nearest->memory, child, needed)))
+            nearest = at;
+    }
+    return nearest;
+}
+
+/* Ends a reason with the labels that the spec names and no node has. `spec` may be NULL. */
+static void add_unknown_labels(struct scheduler *scheduler, const Brood__ChildSpec *spec,
+                               char *reason, size_t size)
+{
+    if (spec == NULL) return;
+    g_auto(GStrv) warnings = placement_unknown_labels(&scheduler->survey, spec);
+    for (char **warning = warnings; *warning != NULL; warning++) {
+        if (strlen(reason) + strlen("; ") + strlen(*warning) >= size) return;
+        g_strlcat(reason, "; ", size);
+        g_strlcat(reason, *warning, size);
+    }
+}
+
 /* "no node fits: 1 of 3: draining; 2 of 3: constraint not met 'disk == ssd'" */
-static void explain(const struct scheduler *scheduler, char *reason, size_t size)
+static void explain(const struct scheduler *scheduler, const struct child_record *child,
+                    char *reason, size_t size)
 {
     g_autoptr(GArray) counted = count_refusals(scheduler->candidates);
     g_autoptr(GString) text =
@@ -125,6 +172,10 @@ static void explain(const struct scheduler *scheduler, char *reason, size_t size
                                scheduler->candidates->len, refusals->first->refusal);
         if (refusals->first->constraint != NULL)
             g_string_append_printf(text, " '%s'", refusals->first->constraint);
+        if (!refusals->first->lacks_memory) continue;
+        g_autofree char *shortage = memory_shortage_text(
+            find_nearest_miss(scheduler, child)->memory, child, child->spec->memory_bytes);
+        g_string_append_printf(text, ": %s", shortage);
     }
     g_strlcpy(reason, text->str, size);
 }
@@ -176,6 +227,7 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     if (a->preferred != b->preferred) return a->preferred > b->preferred;
     int crowding = peers_compare(a->peers, b->peers);
     if (crowding != 0) return crowding < 0;
+    if (a->fits_followers != b->fits_followers) return a->fits_followers;
     /* Names are walked in their order, so the first of equals stays. */
     return compare_scores(a, b, child, strategy) < 0;
 }
@@ -197,6 +249,20 @@ static const char *apart_from_chosen(const struct scheduler *scheduler,
     return NULL;
 }
 
+static void evaluate_memory(const struct scheduler *scheduler, struct candidate *candidate,
+                            const struct child_record *child)
+{
+    uint64_t needed = child->spec->memory_bytes,
+             with_followers = needed + scheduler->followers_bytes;
+    candidate->lacks_memory = false;
+    candidate->fits_followers = true;
+    if (candidate->refusal != NULL || with_followers == 0) return;
+    uint64_t available = memory_free_for(*memory_of(scheduler, candidate), child, needed);
+    candidate->lacks_memory = needed > available;
+    candidate->fits_followers = with_followers <= available;
+    if (candidate->lacks_memory) candidate->refusal = REFUSAL_MEMORY;
+}
+
 static void evaluate(const struct scheduler *scheduler, struct candidate *candidate,
                      const struct child_record *child, const Brood__ChildSpec *spec,
                      GHashTable *apart)
@@ -204,6 +270,11 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
     candidate->refusal = node_refuses_child(candidate->node, child, spec, &candidate->constraint);
     if (candidate->refusal == NULL && node_is_too_old(candidate->node, child->spec->level))
         candidate->refusal = REFUSAL_OLD_AGENT; /* `spec` is unpacked only for placement rules */
+    if (candidate->refusal == NULL && child->spec->follows != NULL) {
+        candidate->refusal = follower_refusal(scheduler->state, child, candidate->node);
+        if (follower_is_tied(scheduler->state, child) && candidate->refusal != NULL)
+            candidate->constraint = child->spec->follows;
+    }
     if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
         candidate->refusal = "it could not be started there";
     if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)
@@ -218,6 +289,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
             candidate->constraint = entry;
         }
     }
+    evaluate_memory(scheduler, candidate, child);
     if (candidate->penalised)
         candidate->penalty = state_node_penalty(scheduler->state, candidate->node->name,
                                                 child->name, state_at_ms(scheduler->state));
@@ -344,7 +416,7 @@ static struct candidate *find_first_ranked(struct scheduler *scheduler,
                                            const struct child_record *child)
 {
     if (scheduler->chosen->len < SORT_AFTER || child->spec->constrained ||
-        child->rare->move_to != NULL)
+        child->rare->move_to != NULL || scheduler->followers_bytes > 0)
         return NULL;
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
     if (scheduler->rankings == NULL) rank_all(scheduler);
@@ -364,9 +436,14 @@ static struct candidate *find_first_ranked(struct scheduler *scheduler,
 
 /* ------------------------------------------------------------------ choosing */
 
-static char *refusal_text(const struct candidate *candidate)
+static char *refusal_text(const struct candidate *candidate, const struct child_record *child)
 {
     if (candidate->refusal == NULL) return g_strdup("");
+    if (candidate->lacks_memory) {
+        g_autofree char *shortage =
+            memory_shortage_text(candidate->memory, child, child->spec->memory_bytes);
+        return g_strconcat(REFUSAL_MEMORY ": ", shortage, NULL);
+    }
     return candidate->constraint == NULL
                ? g_strdup(candidate->refusal)
                : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
@@ -381,9 +458,28 @@ static struct candidate *choose_pinned(struct scheduler *scheduler,
         guint at = (guint)(own - &g_array_index(scheduler->candidates, struct candidate, 0));
         if (find_best(scheduler, child, spec, at, at + 1) != NULL) return own;
     }
-    g_autofree char *why = own != NULL ? refusal_text(own) : g_strdup("removed");
+    g_autofree char *why = own != NULL ? refusal_text(own, child) : g_strdup("removed");
     g_snprintf(reason, size, "it can run only on '%s', which does not fit: %s",
                child->rare->pinned_node, why);
+    return NULL;
+}
+
+static struct candidate *choose_following(struct scheduler *scheduler,
+                                          const struct child_record *child,
+                                          const Brood__ChildSpec *spec, char *reason, size_t size)
+{
+    const char *target = child->spec->follows, *node = state_target_node(scheduler->state, target);
+    if (node == NULL) {
+        g_autofree char *absence = state_target_absence(scheduler->state, target);
+        g_strlcpy(reason, absence, size);
+        return NULL;
+    }
+    struct candidate *only = find_named(scheduler, node);
+    guint at = (guint)(only - &g_array_index(scheduler->candidates, struct candidate, 0));
+    if (find_best(scheduler, child, spec, at, at + 1) != NULL) return only;
+    g_autofree char *why = refusal_text(only, child);
+    g_snprintf(reason, size, REFUSAL_FOLLOWS " '%s' to '%s', which does not fit: %s", target, node,
+               why);
     return NULL;
 }
 
@@ -392,10 +488,22 @@ static struct candidate *choose(struct scheduler *scheduler, const struct child_
 {
     if (child->rare->pinned_node != NULL)
         return choose_pinned(scheduler, child, spec, reason, size);
+    if (follower_is_tied(scheduler->state, child))
+        return choose_following(scheduler, child, spec, reason, size);
     struct candidate *best = find_first_ranked(scheduler, child);
     if (best == NULL) best = find_best(scheduler, child, spec, 0, scheduler->candidates->len);
-    if (best == NULL) explain(scheduler, reason, size);
+    if (best == NULL) explain(scheduler, child, reason, size);
     return best;
+}
+
+static void commit_memory(struct scheduler *scheduler, const struct child_record *child,
+                          struct candidate *chosen)
+{
+    if (child->spec->memory_bytes == 0) return;
+    const char *node = child_reserved_node(child);
+    struct candidate *expected = node != NULL ? find_named(scheduler, node) : NULL;
+    if (expected != NULL) memory_of(scheduler, expected)->reserved -= child_reserved_bytes(child);
+    memory_of(scheduler, chosen)->assigned += child->spec->memory_bytes;
 }
 
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
@@ -406,12 +514,15 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
     arena_begin(&arena);
     const Brood__ChildSpec *spec =
         child->spec->constrained ? spec_unpack_in(child->spec, &arena.allocator) : NULL;
+    scheduler->followers_bytes = state_following(scheduler->state, child).memory_bytes;
     struct candidate *best = choose(scheduler, child, spec, reason, reason_size);
+    if (best == NULL) add_unknown_labels(scheduler, spec, reason, reason_size);
     struct spread *spread = spread_of(scheduler, child, spec);
     arena_end(&arena);
     if (best == NULL) return NULL;
     if (spread != NULL && !child->rare->surge) spread_add(spread, best->node, 1);
     best->children += 1;
+    commit_memory(scheduler, child, best);
     if (best->rank != NULL) g_sequence_sort_changed(best->rank, compare_ranks, scheduler);
     struct chosen chosen = {.child = child, .node = best->node->name};
     g_array_append_val(scheduler->chosen, chosen);
@@ -420,8 +531,8 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
 
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child)
 {
-    message_autofree Brood__ChildSpec *spec =
-        child->spec->constrained ? spec_unpack(child->spec) : NULL;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    scheduler->followers_bytes = state_following(scheduler->state, child).memory_bytes;
     /* A replica that has a node is no peer of itself. */
     struct spread *spread = spread_of(scheduler, child, spec);
     const struct node_record *own = spread != NULL ? spread_node_of(scheduler->state, child) : NULL;
@@ -433,9 +544,10 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
     placing->name = g_strdup(child->name);
     placing->node = g_strdup(child->node);
     if (best == NULL) {
-        explain(scheduler, reason, sizeof reason);
+        explain(scheduler, child, reason, sizeof reason);
         placing->reason = g_strdup(reason);
     }
+    placement_warnings(&scheduler->survey, spec, &placing->warnings, &placing->n_warnings);
     placing->n_nodes = scheduler->candidates->len;
     placing->nodes = g_new0(Brood__NodeFit *, placing->n_nodes + 1);
     for (guint i = 0; i < scheduler->candidates->len; i++) {
@@ -443,7 +555,7 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
         Brood__NodeFit *fit = placing->nodes[i] = message_new(&brood__node_fit__descriptor);
         fit->node = g_strdup(at->node->name);
         MESSAGE_SET(fit, fits, at->refusal == NULL);
-        fit->reason = refusal_text(at);
+        fit->reason = refusal_text(at, child);
         MESSAGE_SET(fit, children, (uint32_t)at->children);
         MESSAGE_SET(fit, preferred, at->preferred);
         MESSAGE_SET(fit, chosen, at == best);

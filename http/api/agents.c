@@ -62,7 +62,8 @@ static bool heard_since_boot(struct request *request, int64_t uptime_ms)
     return heard;
 }
 
-static bool check_registration(const Brood__AgentRegistration *registration, struct fault *fault)
+static bool check_registration(const char *node, const Brood__AgentRegistration *registration,
+                               struct fault *fault)
 {
     if (!message_check(&registration->base, fault)) return false;
     if (registration->id == NULL || registration->boot_id == NULL) {
@@ -85,7 +86,7 @@ static bool check_registration(const Brood__AgentRegistration *registration, str
     if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
         return false;
     return weight_check(registration->weight, fault) &&
-           labels_check(registration->labels, registration->n_labels, "/labels", fault);
+           labels_check(node, registration->labels, registration->n_labels, fault);
 }
 
 void agents_register(struct request *request)
@@ -97,7 +98,7 @@ void agents_register(struct request *request)
     registration.registration =
         request_decode_tolerant(request, &brood__agent_registration__descriptor);
     if (registration.registration == NULL) return;
-    if (!check_registration(registration.registration, &fault)) {
+    if (!check_registration(request->arguments[0], registration.registration, &fault)) {
         response_fault(request, &fault);
     } else {
         registration.name = (char *)request->arguments[0];

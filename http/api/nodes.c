@@ -39,10 +39,9 @@ static char *render(struct controlplane *plane, const struct state *state,
 {
     const struct agent_stall *stall = leader_loop_agent_stall(plane->leader, node);
     g_autofree char *why = stall != NULL ? agent_stall_describe(stall) : NULL;
-    return render_node(
-        node, state_node_state_name(state, node), why, state_node_child_count(state, node->name),
-        state_node_penalty(state, node->name, NULL, state_at_ms(state)),
-        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session), size);
+    return render_node(state, node, why,
+                       leader_loop_lease_remaining_ms(plane->leader, node->name, node->session),
+                       size);
 }
 
 /* There are few nodes, so they are rendered under the lock. */
@@ -113,7 +112,8 @@ void nodes_patch(struct request *request)
     command.kind = BROOD__NODE_CHANGE__KIND__PATCH;
     command.patch = request_decode(request, &brood__node_patch__descriptor);
     if (command.patch == NULL) return;
-    if (labels_check(command.patch->labels, command.patch->n_labels, "/labels", &fault) &&
+    if (labels_check(request->arguments[0], command.patch->labels, command.patch->n_labels,
+                     &fault) &&
         (!command.patch->has_weight || weight_check(command.patch->weight, &fault)))
         change(request, &command);
     else response_fault(request, &fault);

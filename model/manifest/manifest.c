@@ -152,6 +152,10 @@ static bool read_count(const cJSON *object, const struct json_path *path,
     entry->is_service = true;
     if (g_strcmp0(cJSON_GetStringValue(item), COUNT_PER_NODE_TEXT) == 0) {
         entry->count = COUNT_PER_NODE;
+        if (spec->placement != NULL && spec->placement->same_node_as != NULL)
+            return json_path_refuse_key(
+                path, "placement", fault,
+                "a service with a replica on each node cannot have same_node_as");
         return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
                json_path_refuse_key(path, "restart", fault,
                                     "a service with a replica on each node must be permanent");

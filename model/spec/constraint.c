@@ -196,10 +196,10 @@ static bool is_listed(const char *list, const char *value)
     return false;
 }
 
-bool constraint_holds(const struct constraint *constraint, Brood__StringEntry *const *labels,
-                      size_t count)
+bool constraint_holds(const struct constraint *constraint, const char *node,
+                      Brood__StringEntry *const *labels, size_t count)
 {
-    const char *value = NULL;
+    const char *value = strcmp(constraint->label, LABEL_NODE) == 0 ? node : NULL;
     for (size_t i = 0; i < count && value == NULL; i++)
         if (strcmp(labels[i]->key, constraint->label) == 0) value = labels[i]->value;
     int order = 0;
@@ -228,10 +228,10 @@ bool label_is_valid(const char *key)
     return size > 0 && size < sizeof((struct constraint *)NULL)->label;
 }
 
-bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *path,
+bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t count,
                   struct fault *fault)
 {
-    struct json_path start = json_path_start(path);
+    struct json_path start = json_path_start("/labels");
     if (count > LIMIT_LABELS)
         return json_path_refuse(&start, fault, "a node may have %d labels", LIMIT_LABELS);
     for (size_t i = 0; i < count; i++) {
@@ -241,6 +241,11 @@ bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *p
                                         "'%.64s' is not a label: 1 to 63 letters, digits, '.', "
                                         "'_', '-' and '/' are allowed",
                                         key);
+        }
+        if (strcmp(key, LABEL_NODE) == 0 && strcmp(labels[i]->value, node) != 0) {
+            return json_path_refuse_key(
+                &start, key, fault,
+                "the label '" LABEL_NODE "' is reserved: it is the node's name, '%s'", node);
         }
         if (strlen(labels[i]->value) >= sizeof((struct constraint *)NULL)->value) {
             return json_path_refuse_key(&start, key, fault,

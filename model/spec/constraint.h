@@ -22,6 +22,8 @@ enum constraint_kind {
 };
 #define CONSTRAINT_FORMS                                                                           \
     "'label == value', '!=', '<', '<=', '>', '>=', 'label in (a, b)', 'label' and '!label'"
+/* In a constraint, this label stands for the name of the node, whatever labels the node has. */
+#define LABEL_NODE "node"
 struct constraint {
     enum constraint_kind kind;
     char label[64];
@@ -30,12 +32,13 @@ struct constraint {
 bool constraint_parse(const char *text, struct constraint *constraint);
 /* May it be a label's key, so that a constraint can name it? */
 bool label_is_valid(const char *key);
-/* Validates a node's labels: their number, keys and lengths. The fault's field is `path`/key. */
-bool labels_check(Brood__StringEntry *const *labels, size_t count, const char *path,
+/* Validates the labels of the node `node`: their number, keys and lengths, and that LABEL_NODE
+ * names no other node. The fault's field is "/labels/KEY". */
+bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t count,
                   struct fault *fault);
-/* Does it hold for these labels? */
-bool constraint_holds(const struct constraint *constraint, Brood__StringEntry *const *labels,
-                      size_t count);
+/* Does it hold for the node with this name and these labels? */
+bool constraint_holds(const struct constraint *constraint, const char *node,
+                      Brood__StringEntry *const *labels, size_t count);
 /* Of a node; the fault's field is "/weight". */
 bool weight_check(uint32_t weight, struct fault *fault);
 

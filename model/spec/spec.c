@@ -2,6 +2,7 @@
  * Every refusal names its field and says what is allowed. */
 #include "model/spec/spec.h"
 #include "base/address.h"
+#include "base/compare.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/json/json_path.h"
@@ -516,6 +517,20 @@ static bool check_apart_from(const Brood__Placement *placement, const struct jso
     return true;
 }
 
+static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_path *at,
+                               struct fault *fault)
+{
+    const char *target = spec->placement->same_node_as;
+    struct json_path path = json_path_key(at, "same_node_as");
+    if (target == NULL) return true;
+    if (!name_is_valid(target))
+        return json_path_refuse(&path, fault, "'%.64s' is not the name of a child", target);
+    if (g_strcmp0(target, spec->name) == 0)
+        return json_path_refuse(&path, fault, "a child cannot follow itself");
+    return !strings_contain(spec->placement->apart_from, spec->placement->n_apart_from, target) ||
+           json_path_refuse(&path, fault, "'%s' is also listed in apart_from", target);
+}
+
 static bool check_limits(const Brood__Limits *limits, const struct json_path *spec,
                          struct fault *fault)
 {
@@ -544,7 +559,7 @@ static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at
         struct json_path path = json_path_key(at, "placement");
         if (!check_constraints(placement->require, placement->n_require, "require", &path, fault) ||
             !check_constraints(placement->prefer, placement->n_prefer, "prefer", &path, fault) ||
-            !check_apart_from(placement, &path, fault)) {
+            !check_apart_from(placement, &path, fault) || !check_same_node_as(spec, &path, fault)) {
             return false;
         }
     }

@@ -82,6 +82,9 @@ void child_give_up(const struct state *state, struct child_record *next, const c
 /* Appends one step per spec, in order. Evaluates apart_from as if all the specs were applied. */
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                GPtrArray *plan);
+/* Gives the first `count` steps the warnings about their specs. `planned` is as in node_survey. */
+void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+                       GHashTable *planned, GPtrArray *plan);
 /* Of the step of a spec that is put alone, only what acts: restarts, moves, reloads, and the
  * reason, which the caller frees. `stored` is the unpacked spec of `old`. */
 void plan_update(const struct state *state, const struct child_record *old,
@@ -116,6 +119,12 @@ struct replica_plan {
 bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
                    struct replica_plan *plan, struct fault *fault);
 
+/* ---- same_node_as.c */
+/* Refuses a target that is a service, a cycle, and a chain of more than LIMIT_FOLLOW_CHAIN links,
+ * as they would be once all the specs are written. A target need not exist. */
+bool check_targets(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+                   const char *field, struct fault *fault);
+
 /* ---- sibling_order.c */
 struct sibling {
     const struct child_record *child; /* NULL: it is not created yet, and would come last */
@@ -128,9 +137,10 @@ bool siblings_are_in_order(GArray *siblings);
 void siblings_set_order(struct state *state, char *const *names);
 
 /* ---- misplaced.c: running children whose placement forbids their node */
-/* "its placement forbids 'n1': constraint not met 'zone == b'". One of `unmet` and `apart_from` is
- * the entry that forbids it. For g_free. */
-char *place_refusal_text(const char *node, const char *unmet, const char *apart_from);
+/* "its placement forbids 'n1': constraint not met 'zone == b'". The first of `unmet`, `apart_from`
+ * and `target` that is not NULL is the entry that forbids it. For g_free. */
+char *place_refusal_text(const char *node, const char *unmet, const char *apart_from,
+                         const char *target);
 /* After each command: updates `misplaced` of the children on the nodes marked by place_touch. */
 void places_review(struct state *state);
 
@@ -204,8 +214,13 @@ int64_t drain_left_ms(const struct state *state, const struct node_record *node)
 void child_request_move(struct state *state, const struct child_record *old,
                         struct child_record *next);
 void child_end_move_wait(struct child_record *next);
+/* Withdraws a move that waits. */
+void child_cancel_move(const struct state *state, struct child_record *next);
 /* The reason to show while its move waits for a peer. For g_free. */
 char *move_wait_reason(const struct state *state, const struct child_record *child);
+/* After each command: moves the followers that their targets have left behind, or no longer keep on
+ * a draining node. */
+void followers_advance(struct state *state);
 /* After each command: begins the waiting moves that the command has made possible. */
 void moves_advance(struct state *state);
 

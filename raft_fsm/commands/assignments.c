@@ -1,4 +1,5 @@
 /* assignments.c — an assignment from start to end: placement, the agent's reports, release. */
+#include "base/message.h"
 #include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
@@ -498,6 +499,7 @@ static void assign(struct state *state, const struct child_record *child,
     next->epoch = state->revision;
     next->wanted_index = state->revision;
     next->assigned_generation = next->generation;
+    next->memory_bytes = next->spec->memory_bytes;
     next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
     next->incarnation = 0;
     next->rare->ends = 0;
@@ -519,7 +521,21 @@ static bool may_assign(const struct state *state, const struct child_record *chi
     const struct node_record *node = state_node(state, item->node);
     if (node == NULL || node->session != item->session) return false;
     if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) return false;
-    return node_refuses_child(node, child, NULL, NULL) == NULL;
+    return node_refuses_child(node, child, NULL, NULL) == NULL &&
+           follower_refusal(state, child, node) == NULL && state_memory_fits(state, node, child);
+}
+
+/* Otherwise two children whose placements have been swapped would each wait for the other. */
+static void release_forbidden_memory(const struct state *state, struct child_record *next)
+{
+    const char *name = child_reserved_node(next);
+    const struct node_record *node = name != NULL ? state_node(state, name) : NULL;
+    if (node == NULL || !next->spec->constrained) return;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    const char *target_node = state_target_node(state, next->spec->follows);
+    if (node_unmet_constraint(node, spec) != NULL ||
+        (target_node != NULL && strcmp(target_node, name) != 0))
+        next->memory_bytes = 0;
 }
 
 void apply_assign(struct state *state, const Brood__Assign *command, struct apply_result *result)
@@ -544,6 +560,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             next->state = BROOD__CHILD_STATE__PENDING;
             shared_string_set(&next->reason, item->reason != NULL ? item->reason : "");
             next->no_node_fits = item->no_node_fits;
+            release_forbidden_memory(state, next);
             state_store_child(state, next, "state");
             result->changed = true;
         }

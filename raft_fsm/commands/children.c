@@ -160,6 +160,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
                                 .field = "/supervisor"};
     if ((creates && !check_name_free(state, spec->name, "/name", fault)) ||
         !check_blobs_exist(state, spec, NULL, fault) ||
+        !check_targets(state, &command->spec, 1, "/placement/same_node_as", fault) ||
         ((creates || room.joining > 0) && !check_supervisor_room(state, &room, fault)) ||
         !check_cluster_room(state, old == NULL, "", fault))
         return false;
@@ -173,6 +174,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     if (!may_put(state, command, result)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     plan_puts(state, (Brood__ChildSpec *const *)&command->spec, 1, result->plan);
+    plan_add_warnings(state, &command->spec, 1, NULL, result->plan);
     return true;
 }
 
@@ -247,6 +249,11 @@ void child_create(struct state *state, const char *name, struct spec *spec,
         shared_string_set(&next->reason, REASON_STOPPED);
     }
     string_set(&next->rare->pinned_node, origin->pinned_node);
+    /* It has no other node, so pending children must not take the memory of a new one first. */
+    const struct node_record *own = removed == NULL && origin->pinned_node != NULL
+                                        ? state_node(state, origin->pinned_node)
+                                        : NULL;
+    if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
     next->rare->surge = live != NULL;
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
@@ -406,7 +413,14 @@ static bool check_move_to(const struct state *state, const struct child_record *
         refusal = "it keeps apart from";
         constraint = g_hash_table_lookup(apart, to);
     }
-    if (refusal == NULL) return true;
+    if (refusal == NULL && state_memory_fits(state, node, child)) return true;
+    if (refusal == NULL) {
+        g_autofree char *shortage =
+            memory_shortage_text(state_node_memory(state, node), child, child->spec->memory_bytes);
+        return fault_set(fault, FAULT_CONFLICT, "/node",
+                         "'%s' cannot be moved to '%s': " REFUSAL_MEMORY ": %s", child->name, to,
+                         shortage);
+    }
     return fault_set(fault, FAULT_CONFLICT, "/node", "'%s' cannot be moved to '%s': %s%s%s%s",
                      child->name, to, refusal, constraint != NULL ? " '" : "",
                      constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
@@ -426,6 +440,14 @@ static bool check_move(const struct state *state, const struct child_record *chi
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is temporary, and such a child is not moved", child->name);
     }
+    if (child->spec->follows != NULL) {
+        const char *node = state_target_node(state, child->spec->follows);
+        if (to != NULL ? g_strcmp0(to, node) != 0 : !follower_is_left_behind(state, child))
+            return fault_set(fault, FAULT_CONFLICT, "",
+                             "'%s' runs on the same node as '%s': move that one, and it follows",
+                             child->name, child->spec->follows);
+        to = node;
+    }
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
     if (to != NULL) return check_move_to(state, child, spec, apart, to, fault);
@@ -433,7 +455,8 @@ static bool check_move(const struct state *state, const struct child_record *chi
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (strcmp(at.node->name, child->node) != 0 &&
             !g_hash_table_contains(apart, at.node->name) &&
-            state_node_refuses(at.node, spec, NULL) == NULL)
+            state_node_refuses(at.node, spec, NULL) == NULL &&
+            state_memory_fits(state, at.node, child))
             return true;
     return fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'", child->node,
                      child->name);
@@ -545,10 +568,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
 {
     if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down) {
         if (!old->rare->move_waits) return NULL;
-        string_set(&next->rare->move_to, NULL); /* this is how a waiting move is cancelled */
-        string_set(&next->rare->avoid_node, NULL);
-        child_end_move_wait(next);
-        child_settle(state, next);
+        child_cancel_move(state, next);
         return "move";
     }
     string_set(&next->rare->move_to, node);

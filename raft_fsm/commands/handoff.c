@@ -113,7 +113,9 @@ static void apply_response(struct state *state, struct child_record *next,
         break;
     case BROOD__HANDOFF_RESPONSE__KIND__IGNORE:
         type = "handoff_ignored";
-        reason = "it chose to stay, but its node is being drained";
+        reason = state_node(state, next->node)->draining
+                     ? "it chose to stay, but its node is being drained"
+                     : "it chose to stay, but its placement forbids its node";
         break;
     default: break;
     }

@@ -184,6 +184,9 @@ static bool plan_entries(struct checking *checking)
         if (!check_entry(checking, command->children[i])) return false;
         if (command->children[i]->service == NULL) g_ptr_array_add(specs, command->children[i]);
     }
+    if (!check_targets(checking->state, command->children, command->n_children, "/children",
+                       &checking->result->fault))
+        return false;
     plan_puts(checking->state, (Brood__ChildSpec **)specs->pdata, specs->len, steps);
     for (size_t i = 0, child = 0; i < command->n_children; i++) {
         const Brood__ChildSpec *spec = command->children[i];
@@ -193,6 +196,8 @@ static bool plan_entries(struct checking *checking)
         if (spec->service == NULL) count_child(checking, spec, step);
         g_ptr_array_add(checking->result->plan, step);
     }
+    plan_add_warnings(checking->state, command->children, command->n_children, checking->named,
+                      checking->result->plan);
     return true;
 }
 

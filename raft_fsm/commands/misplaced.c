@@ -8,13 +8,16 @@
 #include "model/arena.h"
 #include <string.h>
 
-char *place_refusal_text(const char *node, const char *unmet, const char *apart_from)
+char *place_refusal_text(const char *node, const char *unmet, const char *apart_from,
+                         const char *target)
 {
-    g_assert(unmet != NULL || apart_from != NULL);
-    return unmet != NULL
-               ? g_strdup_printf("its placement forbids '%s': constraint not met '%s'", node, unmet)
-               : g_strdup_printf("its placement forbids '%s': it keeps apart from '%s'", node,
-                                 apart_from);
+    const char *entry = unmet != NULL ? unmet : apart_from != NULL ? apart_from : target;
+    g_assert(entry != NULL);
+    return g_strdup_printf("its placement forbids '%s': %s '%s'", node,
+                           unmet != NULL        ? "constraint not met"
+                           : apart_from != NULL ? "it keeps apart from"
+                                                : REFUSAL_FOLLOWS,
+                           entry);
 }
 
 struct neighbours {
@@ -66,16 +69,18 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
     const char *unmet = node_unmet_constraint(state_node(state, child->node), spec);
     const char *entry =
         unmet == NULL && child->spec->apart ? find_neighbour(state, child, spec->placement) : NULL;
-    if (unmet != NULL || entry != NULL) {
-        g_autofree char *why = place_refusal_text(child->node, unmet, entry);
+    const char *target = follower_is_left_behind(state, child) ? child->spec->follows : NULL;
+    if (unmet != NULL || entry != NULL || target != NULL) {
+        g_autofree char *why = place_refusal_text(child->node, unmet, entry, target);
+        bool tied = target == NULL && child->spec->follows != NULL;
         bool pinned = child->rare->pinned_node != NULL;
         bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-        const uint8_t kind[] = {unmet != NULL, stays};
-        *cause =
-            hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), unmet != NULL ? unmet : entry) |
-            1;
+        const uint8_t kind[] = {unmet != NULL, stays, tied};
+        const char *subject = unmet != NULL ? unmet : entry != NULL ? entry : target;
+        *cause = hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), subject) | 1;
         reason = pinned  ? g_strdup_printf("%s; it belongs to this node, and stays", why)
                  : stays ? g_strdup_printf("%s; it is temporary, and stays", why)
+                 : tied  ? g_strdup_printf("%s; it follows another child, and stays", why)
                          : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
     }
     arena_end(&arena);

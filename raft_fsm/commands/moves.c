@@ -20,6 +20,14 @@ void child_end_move_wait(struct child_record *next)
     string_set(&next->rare->move_waits_for, NULL);
 }
 
+void child_cancel_move(const struct state *state, struct child_record *next)
+{
+    string_set(&next->rare->move_to, NULL);
+    string_set(&next->rare->avoid_node, NULL);
+    child_end_move_wait(next);
+    child_settle(state, next);
+}
+
 char *move_wait_reason(const struct state *state, const struct child_record *child)
 {
     return g_strdup_printf("%s, but it waits until '%s' is ready, to keep '%s' available",
@@ -50,8 +58,12 @@ static void wait_for_peer(const struct state *state, struct child_record *next, 
 static void begin_move(struct state *state, struct child_record *next, const char *reason)
 {
     const struct node_record *node = state_node(state, next->node);
-    if (reason == NULL) reason = node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE;
-    child_move_away(state, next, reason, drain_left_ms(state, node), node->draining);
+    bool follows = follower_is_left_behind(state, next);
+    g_autofree char *usual =
+        follows ? g_strdup_printf(REFUSAL_FOLLOWS " '%s' to another node", next->spec->follows)
+                : g_strdup(node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
+    child_move_away(state, next, reason != NULL ? reason : usual, drain_left_ms(state, node),
+                    node->draining || follows);
 }
 
 void child_request_move(struct state *state, const struct child_record *old,
@@ -85,6 +97,56 @@ void moves_advance(struct state *state)
         else begin_move(state, next, NULL);
         /* With an event for each change of the peer, n replicas would cause n² of them. */
         state_store_child(state, next, waits ? NULL : event);
+    }
+    budget_close(&budget);
+}
+
+/* --------------------------------------------------------------- followers */
+
+static bool follower_must_leave(const struct state *state, const struct child_record *child)
+{
+    if (state_node(state, child->node)->draining) return !follower_is_with_target(state, child);
+    return follower_is_left_behind(state, child) &&
+           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+}
+
+static void review_follower(struct state *state, struct budget *budget,
+                            const struct child_record *child)
+{
+    const struct node_record *node = state_node(state, child->node);
+    if (child->want_down || child->rare->handoff_index != 0 || child->rare->turn == TURN(WAITS) ||
+        child->rare->pinned_node != NULL || node->leaving)
+        return;
+    bool leaves = follower_must_leave(state, child);
+    if (!leaves && (child->rare->misplaced != NULL || follower_is_left_behind(state, child)))
+        place_touch(state, child->node, PLACE_TERMS);
+    if (leaves == child->rare->move_waits) return;
+    struct child_record *next = child_copy(child);
+    const char *peer;
+    if (!leaves) child_cancel_move(state, next);
+    else if (must_wait(budget, child, &peer)) wait_for_peer(state, next, peer);
+    else begin_move(state, next, NULL);
+    state_store_child(state, next, !leaves ? "state" : node->draining ? "drain" : "move");
+}
+
+void followers_advance(struct state *state)
+{
+    if (g_tree_nnodes(state->touched_followers) == 0) return;
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    for (GTreeNode *at = g_tree_node_first(state->touched_followers); at != NULL;
+         at = g_tree_node_next(at))
+        g_ptr_array_add(names, g_strdup(g_tree_node_key(at)));
+    g_tree_remove_all(state->touched_followers);
+    struct budget budget;
+    budget_open(&budget, state, NULL, NULL);
+    /* Replicas come last, because the others may be in a group with them, whose budget they use. */
+    for (int replicas = 0; replicas <= 1; replicas++) {
+        for (guint i = 0; i < names->len; i++) {
+            const struct child_record *child = state_child(state, names->pdata[i]);
+            if (child != NULL && child->node != NULL && child->spec->follows != NULL &&
+                (child->spec->service != NULL) == replicas)
+                review_follower(state, &budget, child);
+        }
     }
     budget_close(&budget);
 }
@@ -155,7 +217,8 @@ void drain_replicas(struct state *state, const char *node, bool force)
     struct drain drain = {.node = state_node(state, node), .force = force, .names = names};
     budget_open(&drain.budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++)
-        if (is_budgeted(children->pdata[i])) drain_replica(state, &drain, children->pdata[i]);
+        if (is_budgeted(children->pdata[i]) && !follower_is_with_target(state, children->pdata[i]))
+            drain_replica(state, &drain, children->pdata[i]);
     budget_close(&drain.budget);
     if (drain.overridden > 0) note_overridden(state, &drain);
 }
@@ -177,6 +240,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
         const struct child_record *child = g_ptr_array_index(children, i);
         if (is_budgeted(child)) continue;
         if (child->want_down ? deadline_ms < 0 : child->rare->pinned_node != NULL) continue;
+        if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
         struct child_record *moved = child_copy(child);
         if (moved->want_down) child_want_down(state, moved, deadline_ms);
         else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);

@@ -38,11 +38,6 @@ char **state_sibling_order(const struct state *state, const struct supervisor_re
     return names;
 }
 
-static bool wants_to_run(const struct child_record *child)
-{
-    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0;
-}
-
 static void wait_for_turn(struct state *state, const struct child_record *child, const char *why)
 {
     struct child_record *next = child_copy(child);
@@ -85,7 +80,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         if (!child->ordered || (rest && child_compare_order(child, first) < 0)) continue;
-        if (child->node != NULL || wants_to_run(child)) wait_for_turn(state, child, reason);
+        if (child->node != NULL || child_wants_to_run(child)) wait_for_turn(state, child, reason);
     }
     child_unref(first);
 }
@@ -131,7 +126,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
     g_autofree char *reason = g_strdup(supervisor->restart_reason);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
-        bool placeable = child->ordered && child->node == NULL && wants_to_run(child);
+        bool placeable = child->ordered && child->node == NULL && child_wants_to_run(child);
         /* An update during the wait has cleared its reason. */
         bool lacks_reason = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
         if (placeable && (child->rare->turn == TURN(NONE) || lacks_reason))

@@ -6,6 +6,7 @@
 #include "model/spec/spec.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/placement_warnings.h"
 #include <string.h>
 
 /* The most node checks in one command: a few milliseconds of the loop thread. Children beyond the
@@ -23,9 +24,16 @@ struct puts {
     const struct state *state;
     struct put *items;
     size_t count;
-    GHashTable *names; /* of all of them; NULL until it is needed */
+    GHashTable *names;  /* of all of them; NULL until it is needed */
+    GHashTable *growth; /* node record → uint64_t *: memory that earlier steps add; or NULL */
     size_t comparisons;
 };
+
+static void puts_clear(struct puts *puts)
+{
+    g_clear_pointer(&puts->names, g_hash_table_unref);
+    g_clear_pointer(&puts->growth, g_hash_table_unref);
+}
 
 /* ------------------------------------------------------------------ processes */
 
@@ -112,6 +120,35 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
     return apart.nodes;
 }
 
+static uint64_t memory_needed(const struct put *put)
+{
+    return put->spec->limits != NULL ? put->spec->limits->memory_bytes : 0;
+}
+
+static struct node_memory planned_memory(const struct puts *puts, const struct node_record *node)
+{
+    struct node_memory memory = state_node_memory(puts->state, node);
+    const uint64_t *growth = puts->growth != NULL ? g_hash_table_lookup(puts->growth, node) : NULL;
+    if (growth != NULL) memory.assigned += *growth;
+    return memory;
+}
+
+static bool has_memory(const struct puts *puts, const struct put *put,
+                       const struct node_record *node)
+{
+    uint64_t needed = memory_needed(put);
+    return needed <= memory_free_for(planned_memory(puts, node), put->old, needed);
+}
+
+static void plan_growth(struct puts *puts, const struct node_record *node, uint64_t bytes)
+{
+    if (bytes == 0) return;
+    if (puts->growth == NULL) puts->growth = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    if (!g_hash_table_contains(puts->growth, node))
+        g_hash_table_insert(puts->growth, (void *)node, g_new0(uint64_t, 1));
+    *(uint64_t *)g_hash_table_lookup(puts->growth, node) += bytes;
+}
+
 /* The name of another node that fits; NULL if none does, or COMPARISONS_MAX is reached first. */
 static const char *find_other_node(struct puts *puts, const struct put *put, GHashTable *apart)
 {
@@ -120,32 +157,52 @@ static const char *find_other_node(struct puts *puts, const struct put *put, GHa
         puts->comparisons += 1;
         if (strcmp(name, put->node) != 0 && !g_hash_table_contains(apart, name) &&
             state_node_child_count(puts->state, name) < LIMIT_NODE_CHILDREN &&
-            state_node_refuses(at.node, put->spec, NULL) == NULL)
+            state_node_refuses(at.node, put->spec, NULL) == NULL && has_memory(puts, put, at.node))
             return name;
         if (puts->comparisons >= COMPARISONS_MAX) break;
     }
     return NULL;
 }
 
-/* If the new spec forbids the child's node, records in `step` whether it moves, and why. */
+/* Why the child cannot stay on its node with the new spec, for g_free; or NULL. */
+static char *find_objection(const struct puts *puts, const struct put *put, GHashTable *apart,
+                            const char *left_target)
+{
+    const struct node_record *node = state_node(puts->state, put->old->node);
+    if (node_is_too_old(node, spec_level(put->spec)))
+        return g_strdup_printf("node '%s': " REFUSAL_OLD_AGENT, node->name);
+    const char *unmet = node_unmet_constraint(node, put->spec);
+    const char *entry = g_hash_table_lookup(apart, node->name);
+    if (unmet != NULL || entry != NULL || left_target != NULL)
+        return place_refusal_text(node->name, unmet, entry, left_target);
+    if (memory_needed(put) <= put->old->memory_bytes || has_memory(puts, put, node)) return NULL;
+    g_autofree char *shortage =
+        memory_shortage_text(planned_memory(puts, node), put->old, memory_needed(put));
+    return g_strconcat(REFUSAL_MEMORY ": ", shortage, NULL);
+}
+
+/* If the new spec does not fit the child's node, records in `step` whether it moves, and why. */
 static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step)
 {
     const struct child_record *old = put->old;
     if (puts->comparisons >= COMPARISONS_MAX || old->rare->pinned_node != NULL) return;
-    const struct node_record *node = state_node(puts->state, old->node);
-    bool too_old = node_is_too_old(node, spec_level(put->spec));
-    if (put->spec->placement == NULL && !too_old) return;
-    const char *unmet = node_unmet_constraint(node, put->spec);
+    const char *target = put->spec->placement != NULL ? put->spec->placement->same_node_as : NULL;
+    const char *target_node = state_target_node(puts->state, target);
+    bool left_behind = target_node != NULL && strcmp(target_node, old->node) != 0;
     g_autoptr(GHashTable) apart = apart_nodes(puts, put);
-    const char *entry = unmet == NULL ? g_hash_table_lookup(apart, old->node) : NULL;
-    if (unmet == NULL && entry == NULL && !too_old) return;
-    g_autofree char *why = too_old ? g_strdup_printf("node '%s': " REFUSAL_OLD_AGENT, old->node)
-                                   : place_refusal_text(old->node, unmet, entry);
+    g_autofree char *why = find_objection(puts, put, apart, left_behind ? target : NULL);
+    if (why == NULL) {
+        plan_growth(puts, state_node(puts->state, old->node),
+                    memory_needed(put) - MIN(memory_needed(put), old->memory_bytes));
+        return;
+    }
     if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
         step->reason = g_strdup_printf("%s; it is temporary, and stays", why);
         return;
     }
-    const char *other = find_other_node(puts, put, apart);
+    const char *other = left_behind      ? target_node
+                        : target == NULL ? find_other_node(puts, put, apart)
+                                         : NULL;
     if (other == NULL) {
         step->reason = g_strdup_printf("%s; no other node fits%s", why,
                                        step->restarts ? "" : ", and it stays");
@@ -154,6 +211,7 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
     step->reason = g_steal_pointer(&why);
     step->moves = step->restarts = true;
     put->node = other; /* or another that fits */
+    plan_growth(puts, state_node(puts->state, other), memory_needed(put));
 }
 
 /* ------------------------------------------------------------------ plans */
@@ -209,7 +267,7 @@ void plan_update(const struct state *state, const struct child_record *old,
     struct puts puts = {.state = state, .items = &put, .count = 1};
     if (spec_next_change(stored, spec, &(unsigned){0}) != NULL)
         plan_effects(&puts, &put, stored, step);
-    g_clear_pointer(&puts.names, g_hash_table_unref);
+    puts_clear(&puts);
 }
 
 static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
@@ -251,6 +309,17 @@ void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t
     }
     for (size_t i = 0; i < count; i++)
         g_ptr_array_add(plan, plan_put(&puts, &puts.items[i]));
-    g_clear_pointer(&puts.names, g_hash_table_unref);
+    puts_clear(&puts);
     g_free(puts.items);
+}
+
+void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+                       GHashTable *planned, GPtrArray *plan)
+{
+    struct node_survey survey = {.state = state, .planned = planned};
+    for (size_t i = 0; i < count; i++) {
+        Brood__PlanStep *step = plan->pdata[i];
+        placement_warnings(&survey, specs[i], &step->warnings, &step->n_warnings);
+    }
+    node_survey_clear(&survey);
 }

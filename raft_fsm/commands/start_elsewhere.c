@@ -31,7 +31,9 @@ bool child_tries_elsewhere(const struct state *state, struct child_record *next)
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (!child_has_tried(next, at.node->name) &&
-            node_refuses_child(at.node, next, spec, NULL) == NULL)
+            node_refuses_child(at.node, next, spec, NULL) == NULL &&
+            follower_refusal(state, next, at.node) == NULL &&
+            state_memory_fits(state, at.node, next))
             return true;
     return false;
 }

@@ -399,6 +399,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
     if (child->place != 0) MESSAGE_SET(message, place, child->place);
     if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
+    if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
     message->rare = child->rare;
     if (child->handoff_state != NULL)
         message->handoff_state = (char *)handoff_state_text(child->handoff_state);

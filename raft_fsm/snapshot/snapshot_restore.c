@@ -181,6 +181,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->ordered = message->ordered;
     child->no_node_fits = message->no_node_fits;
     child->place = message->place;
+    child->memory_bytes = message->memory_bytes;
     restore_lineage(&child->lineage, message->lineage);
     child->wanted_index = message->wanted_index;
     child->restarts = message->restarts;

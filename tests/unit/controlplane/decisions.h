@@ -26,6 +26,7 @@ TCase *bad_node_tests(void);
 TCase *brake_tests(void);
 TCase *flapping_tests(void);
 TCase *names_tests(void);
+TCase *placement_tests(void);
 TCase *waiting_tests(void);
 TCase *rebalance_tests(void);
 TCase *reconciler_tests(void);

@@ -4,6 +4,7 @@ check_PROGRAMS += tests/unit/controlplane/test_decisions
 tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_decisions.c tests/unit/controlplane/test_bad_nodes.c tests/unit/controlplane/test_brake.c tests/unit/controlplane/test_name_leases.c tests/unit/controlplane/test_rebalance.c tests/unit/controlplane/test_waiting.c tests/unit/controlplane/decisions.h \
 	tests/unit/controlplane/test_flapping.c \
+	tests/unit/controlplane/test_placement.c \
 	tests/unit/controlplane/test_replicas.c \
 	tests/unit/controlplane/test_reconciler.c tests/unit/controlplane/test_scheduler.c \
 	tests/unit/controlplane/test_terms_planner.c tests/lib/terms.c tests/lib/terms.h \

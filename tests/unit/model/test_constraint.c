@@ -94,7 +94,7 @@ static bool holds(const char *text)
     Brood__StringEntry *labels[] = {&ssd, &zone};
     struct constraint constraint;
     ck_assert(constraint_parse(text, &constraint));
-    return constraint_holds(&constraint, labels, G_N_ELEMENTS(labels));
+    return constraint_holds(&constraint, "n1", labels, G_N_ELEMENTS(labels));
 }
 
 START_TEST(constraints_hold_or_not)
@@ -110,7 +110,23 @@ START_TEST(constraints_hold_or_not)
     ck_assert(!holds("!ssd"));
     ck_assert(holds("!disk"));
     struct constraint absent = {.kind = CONSTRAINT_ABSENT, .label = "zone"};
-    ck_assert(constraint_holds(&absent, NULL, 0));
+    ck_assert(constraint_holds(&absent, "n1", NULL, 0));
+}
+END_TEST
+
+START_TEST(the_label_node_is_the_name_and_cannot_be_forged)
+{
+    ck_assert(holds("node == n1") && holds("node != n2") && holds("node in (n2, n1)"));
+    ck_assert(!holds("node == n2") && !holds("node != n1") && !holds("!node"));
+    Brood__StringEntry forged = BROOD__STRING_ENTRY__INIT, *labels[] = {&forged};
+    forged.key = "node", forged.value = "n2";
+    struct constraint constraint;
+    struct fault fault;
+    ck_assert(constraint_parse("node == n2", &constraint));
+    ck_assert(!constraint_holds(&constraint, "n1", labels, 1));
+    ck_assert(!labels_check("n1", labels, 1, &fault));
+    ck_assert_str_eq(fault.field, "/labels/node");
+    ck_assert(labels_check("n2", labels, 1, NULL));
 }
 END_TEST
 
@@ -121,7 +137,7 @@ static bool holds_for(const char *value, const char *text)
     Brood__StringEntry *labels[] = {&label};
     struct constraint constraint;
     ck_assert_msg(constraint_parse(text, &constraint), "%s", text);
-    return constraint_holds(&constraint, labels, 1);
+    return constraint_holds(&constraint, "n1", labels, 1);
 }
 
 START_TEST(values_are_ordered_as_what_they_look_like)
@@ -196,18 +212,18 @@ START_TEST(labels_are_keys_that_constraints_can_name)
     for (size_t i = 0; i < G_N_ELEMENTS(labels); i++)
         labels[i] = &entry;
     entry.key = "topology.example/zone_1-A", entry.value = long_value + 1;
-    ck_assert(labels_check(labels, LIMIT_LABELS, "/labels", NULL));
-    ck_assert(!labels_check(labels, LIMIT_LABELS + 1, "/labels", &fault));
+    ck_assert(labels_check("n1", labels, LIMIT_LABELS, NULL));
+    ck_assert(!labels_check("n1", labels, LIMIT_LABELS + 1, &fault));
     ck_assert_str_eq(fault.field, "/labels");
     entry.value = long_value;
-    ck_assert(!labels_check(labels, 1, "/labels", &fault));
+    ck_assert(!labels_check("n1", labels, 1, &fault));
     ck_assert_str_eq(fault.field, "/labels/topology.example~1zone_1-A");
     entry.value = "";
-    ck_assert(labels_check(labels, 1, "/labels", NULL));
+    ck_assert(labels_check("n1", labels, 1, NULL));
     static const char *const bad[] = {"", "a b", "a=b", "é", "!a"};
     for (size_t i = 0; i < G_N_ELEMENTS(bad); i++) {
         entry.key = (char *)bad[i];
-        ck_assert_msg(!labels_check(labels, 1, "/labels", &fault), "'%s'", bad[i]);
+        ck_assert_msg(!labels_check("n1", labels, 1, &fault), "'%s'", bad[i]);
         ck_assert(fault.code == FAULT_INVALID);
     }
     entry.key = long_key;
@@ -223,6 +239,7 @@ Suite *constraint_suite(void)
     tcase_add_test(cases, constraints_are_read);
     tcase_add_test(cases, what_is_no_constraint_is_refused);
     tcase_add_test(cases, constraints_hold_or_not);
+    tcase_add_test(cases, the_label_node_is_the_name_and_cannot_be_forged);
     tcase_add_test(cases, values_are_ordered_as_what_they_look_like);
     tcase_add_test(cases, what_has_no_order_is_neither_less_nor_more);
     tcase_add_test(cases, a_value_may_be_one_of_a_list);

@@ -184,6 +184,7 @@ static const struct decision {
     {"placement.require", "", "'placement':{'require':['a']}", false},
     {"placement.prefer", "", "'placement':{'prefer':['a']}", false},
     {"placement.apart_from", "", "'placement':{'apart_from':['db']}", false},
+    {"placement.same_node_as", "", "'placement':{'same_node_as':'db'}", false},
     {"placement.strategy", "", "'placement':{'strategy':'ring'}", false},
     {"partition", "", "'partition':'hold'", true}, /* its keeper is told at the start */
     {"retain_ms", "", "'retain_ms':1", false},

@@ -1,12 +1,17 @@
 /* Random sequences of commands, by seed: the invariants hold after each; two states that applied
  * the same log have the same bytes; a state that was restored half way ends like one that was not.
  */
+#include "base/message.h"
+#include "raft_fsm/followers.h"
+#include "raft_fsm/memory.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
 #define SEEDS 60
 #define STEPS 400
+#define GIB (UINT64_C(1) << 30)
+#define NODE_MEMORY (3 * GIB)
 
 /* It was told that another has its place, and answers. */
 static Brood__Command *random_conflict(GRand *random, const struct state *state, const char *name)
@@ -43,6 +48,17 @@ static Brood__Command *random_artifact_command(GRand *random, const struct state
                                               : delete_blob(sum);
 }
 
+static void add_random_placement(GRand *random, Brood__ChildSpec *spec)
+{
+    if (g_rand_boolean(random)) {
+        spec->limits = message_new(&brood__limits__descriptor);
+        MESSAGE_SET(spec->limits, memory_bytes, (uint64_t)g_rand_int_range(random, 1, 4) * GIB);
+    }
+    if (g_rand_int_range(random, 0, 4) > 0) return;
+    if (spec->placement == NULL) spec->placement = message_new(&brood__placement__descriptor);
+    spec->placement->same_node_as = g_strdup_printf("c%d", g_rand_int_range(random, 0, 4));
+}
+
 static Brood__Command *random_put(GRand *random, const char *name)
 {
     char program[16];
@@ -70,6 +86,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
         command->put_child->spec->has_channel = true;
         command->put_child->spec->channel = true;
     }
+    add_random_placement(random, command->put_child->spec);
     if (g_rand_int_range(random, 0, 5) == 0)
         command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));
     return command;
@@ -214,6 +231,7 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
         const char *ids[] = {"one", "two"}, *boots[] = {"first", "second", "third"};
         Brood__Command *command = register_node(node, ids[g_rand_int_range(random, 0, 2)],
                                                 boots[g_rand_int_range(random, 0, 3)]);
+        MESSAGE_SET(command->register_node->registration, memory_bytes, NODE_MEMORY);
         if (g_rand_boolean(random)) add_live(command, state, child);
         return command;
     }
@@ -252,6 +270,24 @@ static void ck_same_bytes(const struct state *a, const struct state *b, unsigned
                   "seed %u, step %d: the states differ", seed, step);
 }
 
+/* A follower that was left behind is on its way, unless something else decides about it. */
+static bool find_stray_follower(const struct child_record *child, void *data)
+{
+    const struct state *state = data;
+    if (!follower_is_left_behind(state, child)) return true;
+    ck_assert_msg(child->want_down || child->rare->handoff_index != 0 ||
+                      child->rare->misplaced != NULL || child->rare->turn == TURN(WAITS),
+                  "'%s' does not follow its target", child->name);
+    return true;
+}
+
+static void ck_placements(const struct state *state)
+{
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        ck_assert_uint_le(state_node_memory(state, at.node).assigned, NODE_MEMORY);
+    state_each_child(state, NULL, find_stray_follower, (void *)state);
+}
+
 START_TEST(random_commands_keep_every_promise_of_the_state)
 {
     unsigned seed = (unsigned)_i;
@@ -269,6 +305,7 @@ START_TEST(random_commands_keep_every_promise_of_the_state)
         apply_packed(second, packed, size);
         const char *fault = state_check_invariants(first);
         ck_assert_msg(fault == NULL, "seed %u, step %d: %s", seed, step, fault);
+        ck_placements(first);
         for (int i = 0; i < 12; i++) { /* an epoch of a name never falls */
             char name[8];
             g_snprintf(name, sizeof name, "c%d", i);

@@ -97,7 +97,7 @@ static unsigned count_fields(const ProtobufCMessageDescriptor *type)
 START_TEST(no_field_of_a_spec_is_added_without_a_look_at_its_privileges)
 {
     unsigned count = count_fields(&brood__child_spec__descriptor);
-    ck_assert_msg(count == 136,
+    ck_assert_msg(count == 138,
                   "a spec has %u fields now: does spec_privileged_field know the new ones?", count);
 }
 END_TEST
@@ -116,6 +116,20 @@ START_TEST(what_was_allowed_when_proposed_is_judged_again_when_applied)
     ck_assert(result.fault.code == FAULT_FORBIDDEN && result.child == NULL);
     ck_assert_int_eq(apply_code(state, revoke_token(ci)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, put), FAULT_UNAUTHORIZED);
+}
+END_TEST
+
+START_TEST(a_token_cannot_make_its_child_follow_one_outside_its_scope)
+{
+    ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put_with("vault", "'supervisor':'bank'")), FAULT_NONE);
+    struct apply_result result =
+        apply(state, by_token(ci, put_with("web", WWW "'placement':{'same_node_as':'vault'}")));
+    ck_assert_int_eq(result.fault.code, FAULT_FORBIDDEN);
+    ck_assert_str_eq(result.fault.field, "/placement/same_node_as");
+    apply_result_clear(&result);
+    Brood__Command *own = put_with("web", WWW "'placement':{'same_node_as':'db'}");
+    ck_assert_int_eq(apply_code(state, by_token(ci, own)), FAULT_NONE);
 }
 END_TEST
 
@@ -211,6 +225,7 @@ Suite *suite_tokens(void)
                         G_N_ELEMENTS(specs));
     tcase_add_test(tests, no_field_of_a_spec_is_added_without_a_look_at_its_privileges);
     tcase_add_test(tests, what_was_allowed_when_proposed_is_judged_again_when_applied);
+    tcase_add_test(tests, a_token_cannot_make_its_child_follow_one_outside_its_scope);
     tcase_add_test(tests, of_two_who_hold_one_join_token_one_joins);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
     tcase_add_test(tests, a_full_table_gives_up_only_what_has_expired_and_still_revokes);

@@ -162,6 +162,13 @@ BODIES = [
         None,
     ),
     (
+        "a target that is no name",
+        with_fields(placement={"same_node_as": "group:db"}),
+        "/placement/same_node_as",
+        "invalid",
+        None,
+    ),
+    (
         "an unknown strategy",
         with_fields(placement={"strategy": "roulette"}),
         "/placement/strategy",

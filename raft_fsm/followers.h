@@ -1,0 +1,43 @@
+/* followers.h — placement.same_node_as: a *follower* runs on the node of its *target*. Pure.
+ *
+ * The rule binds only the follower. A target is placed and moved as if it had none, except that it
+ * prefers a node with memory for them. commands/moves.c moves the followers after it. */
+#ifndef BROOD_RAFT_FSM_FOLLOWERS_H
+#define BROOD_RAFT_FSM_FOLLOWERS_H
+
+#include "raft_fsm/state.h"
+
+#define REFUSAL_FOLLOWS "it follows"
+
+/* The node on which the followers of `target` belong, borrowed from the state. NULL if the target
+ * has none, is about to leave it, or is part of a cycle. Accepts NULL. */
+const char *state_target_node(const struct state *state, const char *target);
+/* Why that is NULL: "it follows 'db', which is stopped". For g_free. */
+char *state_target_absence(const struct state *state, const char *target);
+
+/* Whether the child is placed by its target. It is not if it has none, or if their supervisor
+ * starts it before the target, in which case each would wait for the other. */
+bool follower_is_tied(const struct state *state, const struct child_record *child);
+/* Why same_node_as forbids the node to the child (static), or NULL. It complements
+ * node_refuses_child. */
+const char *follower_refusal(const struct state *state, const struct child_record *child,
+                             const struct node_record *node);
+/* Whether the child has a node, and its target has another. */
+bool follower_is_left_behind(const struct state *state, const struct child_record *child);
+/* Whether the child's target stays on the child's node for now. */
+bool follower_is_with_target(const struct state *state, const struct child_record *child);
+
+/* What comes along with a child: its followers, theirs, and so on. */
+struct following {
+    size_t children;       /* that are on its node */
+    uint64_t memory_bytes; /* the limits of those of its supervisor that are to run */
+};
+/* Cost: O(those children). */
+struct following state_following(const struct state *state, const struct child_record *child);
+
+/* A set of followers, ordered by target and name. The keys are borrowed records. For g_tree_unref.
+ */
+GTree *followers_new(void);
+void followers_each(GTree *followers, const char *target, child_visitor visit, void *data);
+
+#endif

@@ -1,0 +1,524 @@
+/* Memory limits against the memory of nodes, followers, and warnings about a placement. */
+#include "base/message.h"
+#include "controlplane/decide/rebalance.h"
+#include "model/manifest/replica.h"
+#include "raft_fsm/memory.h"
+#include "tests/unit/controlplane/decisions.h"
+#include <string.h>
+
+#define NOW_MS 1000 /* of the commands that build.h makes */
+#define NODE(kind) BROOD__NODE_CHANGE__KIND__##kind
+#define REQUEST(kind) BROOD__CHILD_REQUEST__KIND__##kind
+#define GIB (UINT64_C(1) << 30)
+
+/* Fields of an entry. */
+#define GIB_1 ",'limits':{'memory_bytes':1073741824}"
+#define GIB_2 ",'limits':{'memory_bytes':2147483648}"
+#define GIB_3 ",'limits':{'memory_bytes':3221225472}"
+#define GIB_8 ",'limits':{'memory_bytes':8589934592}"
+#define FOLLOWS(name) ",'placement':{'same_node_as':'" name "'}"
+#define ON(node) ",'placement':{'require':['node == " node "']}"
+#define ENTRY(name, fields) "{'name':'" name "','command':['/bin/true']" fields "}"
+#define MANIFEST(...) manifest_of((char *[]){__VA_ARGS__, NULL})
+
+static Brood__Command *manifest_of(char **entries)
+{
+    g_autofree char *joined = g_strjoinv(",", entries);
+    return apply_manifest("{'children':[%s]}", joined);
+}
+
+static void must(Brood__Command *command)
+{
+    struct apply_result result = apply(state, command);
+    ck_assert_msg(result.fault.code == FAULT_NONE, "%s", result.fault.detail);
+    apply_result_clear(&result);
+}
+
+static void refused(Brood__Command *command, const char *detail)
+{
+    struct apply_result result = apply(state, command);
+    ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
+    ck_assert_msg(strstr(result.fault.detail, detail) != NULL, "%s", result.fault.detail);
+    apply_result_clear(&result);
+}
+
+static const struct child_record *child(const char *name)
+{
+    ck_assert_msg(state_child(state, name) != NULL, "there is no %s", name);
+    return state_child(state, name);
+}
+
+static void boot(const char *name, uint64_t gib, const char *boot_id)
+{
+    Brood__Command *command = register_node(name, name, boot_id);
+    MESSAGE_SET(command->register_node->registration, memory_bytes, gib * GIB);
+    must(command);
+}
+
+static uint64_t committed_gib(const char *node)
+{
+    struct node_memory memory = state_node_memory(state, state_node(state, node));
+    return (memory.assigned + memory.reserved) / GIB;
+}
+
+static void end(const char *name)
+{
+    must(report(state, name, BROOD__CHILD_STATE__STOPPED, true));
+}
+
+static bool find_busy(const struct child_record *at, void *found)
+{
+    if (at->state != BROOD__CHILD_STATE__STARTING && at->state != BROOD__CHILD_STATE__STOPPING)
+        return true;
+    *(char **)found = g_strdup(at->name);
+    return false;
+}
+
+/* Plays leader and agents until nothing is left to do. */
+static void settle(void)
+{
+    for (unsigned rounds = 0;; rounds++) {
+        ck_assert_uint_lt(rounds, 200);
+        g_autofree char *name = NULL;
+        if (round_at(NOW_MS) > 0) continue;
+        state_each_child(state, NULL, find_busy, &name);
+        if (name == NULL) return;
+        if (child(name)->want_down) end(name);
+        else must(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
+    }
+}
+
+static void deploy(Brood__Command *command)
+{
+    must(command);
+    settle();
+}
+
+static bool add_place(const struct child_record *at, void *data)
+{
+    GString *text = data;
+    g_string_append_printf(text, "%s%s:%s%s", text->len > 0 ? " " : "", at->name,
+                           at->node != NULL ? at->node : "-",
+                           at->want_down          ? "!"
+                           : at->rare->move_waits ? "?"
+                                                  : "");
+    return true;
+}
+
+/* "db:n1 vip:-"; with "!" for a child that is stopping, and "?" for one whose move waits. Static.
+ */
+static const char *places(void)
+{
+    static char shown[512];
+    g_autoptr(GString) text = g_string_new(NULL);
+    state_each_child(state, NULL, add_place, text);
+    g_strlcpy(shown, text->str, sizeof shown);
+    return shown;
+}
+#define EXPECT(text) ck_assert_str_eq(places(), text)
+
+static guint count_rebalance_moves(void)
+{
+    struct rebalance_moves *batch = rebalance_moves_new(state, NULL, NULL, 100);
+    guint count = batch->moves->len;
+    rebalance_moves_free(batch);
+    return count;
+}
+
+/* ------------------------------------------------------------------ memory */
+
+START_TEST(one_round_places_no_more_than_fits_and_the_rest_when_memory_is_free)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 3, "boot");
+    deploy(MANIFEST(ENTRY("web", ",'count':4" GIB_2)));
+    EXPECT("web-0:n1 web-1:n2 web-2:n1 web-3:-");
+    ck_assert_str_eq(child("web-3")->reason, "no node fits: 2 of 2: not enough memory: it needs 2 "
+                                             "GiB, and 'n2' has 1 GiB of 3 GiB free");
+    must(assign(state, "web-3", "n2")); /* as a leader would that has missed something */
+    deploy(MANIFEST(ENTRY("free", "")));
+    must(child_request("web-1", REQUEST(STOP), NULL));
+    round_at(NOW_MS);
+    EXPECT("free:n2 web-0:n1 web-1:n2! web-2:n1 web-3:-");
+    settle();
+    EXPECT("free:n2 web-0:n1 web-1:- web-2:n1 web-3:n2");
+}
+END_TEST
+
+START_TEST(a_large_round_counts_memory_too)
+{
+    boot("n1", 5, "boot");
+    boot("n2", 20, "boot");
+    must(MANIFEST(ENTRY("web", ",'count':30" GIB_1)));
+    round_at(NOW_MS);
+    ck_assert_uint_eq(state_node_child_count(state, "n1"), 5);
+    ck_assert_uint_eq(state_node_child_count(state, "n2"), 20);
+}
+END_TEST
+
+START_TEST(a_node_that_reports_no_memory_takes_any_limit)
+{
+    add_node("n1", "a");
+    deploy(MANIFEST(ENTRY("db", GIB_8)));
+    EXPECT("db:n1");
+}
+END_TEST
+
+START_TEST(a_pending_child_does_not_take_the_memory_of_one_that_returns)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("db", GIB_3)));
+    deploy(MANIFEST(ENTRY("batch", GIB_2)));
+    must(node_change("n1", NODE(LOST)));
+    settle();
+    EXPECT("batch:- db:-");
+    ck_assert_uint_eq(committed_gib("n1"), 3);
+    boot("n1", 4, "second");
+    must(assign(state, "batch", "n1"));
+    settle();
+    EXPECT("batch:- db:n1");
+}
+END_TEST
+
+START_TEST(a_reservation_ends_when_its_child_is_stopped)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("db", GIB_3)));
+    deploy(MANIFEST(ENTRY("batch", GIB_2), ENTRY("db", GIB_8)));
+    EXPECT("batch:- db:-");
+    ck_assert_ptr_nonnull(strstr(child("batch")->reason, "1 GiB of 4 GiB free (3 GiB reserved"));
+    deploy(child_request("db", REQUEST(STOP), NULL));
+    EXPECT("batch:n1 db:-");
+    deploy(child_request("db", REQUEST(START), NULL));
+    ck_assert_uint_eq(committed_gib("n1"), 2);
+}
+END_TEST
+
+START_TEST(a_node_that_returns_with_less_memory_takes_back_what_fits)
+{
+    boot("n1", 6, "boot");
+    deploy(MANIFEST(ENTRY("a", GIB_3), ENTRY("b", GIB_3)));
+    boot("n1", 4, "second");
+    settle();
+    EXPECT("a:n1 b:-");
+}
+END_TEST
+
+START_TEST(two_children_can_swap_full_nodes)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 4, "boot");
+    deploy(MANIFEST(ENTRY("a", GIB_3 ON("n1")), ENTRY("b", GIB_2 ON("n2"))));
+    deploy(MANIFEST(ENTRY("a", GIB_2 ON("n2")), ENTRY("b", GIB_3 ON("n1"))));
+    EXPECT("a:n2 b:n1");
+}
+END_TEST
+
+START_TEST(a_raised_limit_moves_the_child_that_no_longer_fits_and_the_plan_says_so)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("a", GIB_1), ENTRY("b", GIB_1)));
+    boot("n2", 4, "boot");
+    struct apply_result result = apply(state, MANIFEST(ENTRY("a", GIB_3), ENTRY("b", GIB_3)));
+    const Brood__PlanStep *first = result.plan->pdata[0], *second = result.plan->pdata[1];
+    ck_assert(!first->moves && second->moves);
+    ck_assert_str_eq(second->reason,
+                     "not enough memory: it needs 3 GiB, and 'n1' has 1 GiB of 4 GiB free");
+    apply_result_clear(&result);
+    ck_assert_uint_eq(committed_gib("n1"), 2); /* the processes still have the old limits */
+    settle();
+    EXPECT("a:n1 b:n2");
+}
+END_TEST
+
+START_TEST(a_move_needs_memory_and_reserves_it)
+{
+    boot("n1", 8, "boot");
+    deploy(MANIFEST(ENTRY("a", GIB_3), ENTRY("b", GIB_3)));
+    boot("n2", 4, "boot");
+    must(child_request("a", REQUEST(MOVE), "n2"));
+    refused(child_request("b", REQUEST(MOVE), "n2"),
+            "it needs 3 GiB, and 'n2' has 1 GiB of 4 GiB free");
+    refused(child_request("b", REQUEST(MOVE), NULL), "no other node");
+    settle();
+    EXPECT("a:n2 b:n1");
+    ck_assert(committed_gib("n1") == 3 && committed_gib("n2") == 3);
+}
+END_TEST
+
+START_TEST(a_rebalance_moves_only_what_fits)
+{
+    boot("n1", 32, "boot");
+    deploy(MANIFEST(ENTRY("a", GIB_8), ENTRY("b", GIB_2), ENTRY("c", GIB_2), ENTRY("d", GIB_2)));
+    boot("n2", 3, "boot");
+    ck_assert_uint_eq(count_rebalance_moves(), 1);
+}
+END_TEST
+
+START_TEST(a_replica_for_each_node_comes_before_pending_children)
+{
+    boot("n1", 3, "boot");
+    deploy(MANIFEST(ENTRY("log", ",'count':'per_node'" GIB_2)));
+    deploy(MANIFEST(ENTRY("batch", GIB_2)));
+    boot("n2", 3, "boot");
+    boot("n3", 1, "boot");
+    settle();
+    EXPECT("batch:- log-n1:n1 log-n2:n2 log-n3:-");
+    ck_assert_ptr_nonnull(strstr(child("log-n3")->reason, "'n3' has 1 GiB of 1 GiB free"));
+}
+END_TEST
+
+START_TEST(a_surge_replica_that_does_not_fit_leaves_the_old_one_running)
+{
+    boot("n1", 4, "boot");
+    for (int i = 0; i < 2; i++)
+        deploy(apply_manifest("{'update':{'start_first':true,'stable_ms':0},'children':[" ENTRY(
+                                  "web", GIB_3 ",'env':{'V':'%d'}") "]}",
+                              i));
+    ck_assert_int_eq(child("web")->state, BROOD__CHILD_STATE__RUNNING);
+    ck_assert_ptr_nonnull(strstr(child("web" SURGE_SUFFIX)->reason, REFUSAL_MEMORY));
+}
+END_TEST
+
+/* --------------------------------------------------------------- followers */
+
+static void run_pair(void)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 4, "boot");
+    deploy(MANIFEST(ENTRY("vip", FOLLOWS("db")), ENTRY("db", "")));
+    EXPECT("db:n1 vip:n1");
+}
+
+START_TEST(a_follower_waits_for_a_target_that_has_no_node)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("vip", FOLLOWS("db"))));
+    ck_assert_str_eq(child("vip")->reason, "it follows 'db', which does not exist");
+    deploy(MANIFEST(ENTRY("db", GIB_8)));
+    ck_assert_str_eq(child("vip")->reason, "it follows 'db', which has no node yet");
+    deploy(child_request("db", REQUEST(STOP), NULL));
+    ck_assert_str_eq(child("vip")->reason, "it follows 'db', which is stopped");
+    must(MANIFEST(ENTRY("db", "")));
+    deploy(child_request("db", REQUEST(START), NULL));
+    EXPECT("db:n1 vip:n1");
+}
+END_TEST
+
+START_TEST(a_follower_runs_on_while_its_target_restarts_stops_or_is_removed)
+{
+    static const Brood__ChildRequest__Kind kinds[] = {REQUEST(RESTART), REQUEST(STOP),
+                                                      REQUEST(REMOVE)};
+    run_pair();
+    uint64_t epoch = child("vip")->epoch;
+    for (size_t i = 0; i < G_N_ELEMENTS(kinds); i++)
+        deploy(child_request("db", kinds[i], NULL));
+    EXPECT("vip:n1");
+    ck_assert_uint_eq(child("vip")->epoch, epoch);
+    deploy(node_change("n1", NODE(DRAIN)));
+    EXPECT("vip:-");
+}
+END_TEST
+
+START_TEST(a_chain_follows_a_move_a_drain_and_a_loss)
+{
+    run_pair();
+    deploy(MANIFEST(ENTRY("arp", FOLLOWS("vip"))));
+    refused(child_request("vip", REQUEST(MOVE), "n2"), "same node as 'db'");
+    refused(child_request("vip", REQUEST(MOVE), NULL), "same node as 'db'");
+    deploy(child_request("db", REQUEST(MOVE), "n2"));
+    EXPECT("arp:n2 db:n2 vip:n2");
+    must(node_change("n2", NODE(DRAIN)));
+    EXPECT("arp:n2! db:n2! vip:n2!");
+    deploy(node_change("n2", NODE(UNDRAIN)));
+    deploy(node_change("n2", NODE(LOST)));
+    EXPECT("arp:n1 db:n1 vip:n1");
+}
+END_TEST
+
+START_TEST(replicas_follow_within_their_budget)
+{
+    run_pair();
+    deploy(MANIFEST(ENTRY("web", ",'count':2" FOLLOWS("db"))));
+    must(child_request("db", REQUEST(MOVE), "n2"));
+    end("db");
+    round_at(NOW_MS);
+    EXPECT("db:n2 vip:n1! web-0:n1! web-1:n1?");
+    must(child_request("db", REQUEST(MOVE), "n1"));
+    EXPECT("db:n2! vip:n1! web-0:n1! web-1:n1");
+    settle();
+    deploy(child_request("db", REQUEST(MOVE), "n2"));
+    EXPECT("db:n2 vip:n2 web-0:n2 web-1:n2");
+}
+END_TEST
+
+START_TEST(a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("web", ",'count':2"), ENTRY("vip", FOLLOWS("web-1"))));
+    boot("n2", 4, "boot");
+    must(node_change("n1", NODE(DRAIN)));
+    EXPECT("vip:n1 web-0:n1! web-1:n1?");
+    settle();
+    EXPECT("vip:n2 web-0:n2 web-1:n2");
+}
+END_TEST
+
+START_TEST(a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("log", ",'count':'per_node'"), ENTRY("tail", FOLLOWS("log-n1"))));
+    EXPECT("log-n1:n1 tail:n1");
+    deploy(node_change("n1", NODE(DRAIN)));
+    EXPECT("tail:-");
+}
+END_TEST
+
+START_TEST(a_follower_that_does_not_fit_waits_and_does_not_block_its_target)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("db", GIB_1), ENTRY("vip", GIB_3 FOLLOWS("db"))));
+    boot("n2", 2, "boot");
+    deploy(child_request("db", REQUEST(MOVE), "n2"));
+    EXPECT("db:n2 vip:-");
+    ck_assert_str_eq(child("vip")->reason,
+                     "it follows 'db' to 'n2', which does not fit: not enough memory: it needs 3 "
+                     "GiB, and 'n2' has 1 GiB of 2 GiB free");
+    ck_assert_uint_eq(committed_gib("n1"), 0);
+}
+END_TEST
+
+START_TEST(a_target_prefers_memory_for_the_followers_of_its_own_supervisor)
+{
+    boot("n1", 2, "boot");
+    boot("n2", 4, "boot");
+    must(put_supervisor("other", -1));
+    must(_i == 0 ? MANIFEST(ENTRY("vip", GIB_3 FOLLOWS("db")))
+                 : MANIFEST(ENTRY("vip", ",'supervisor':'other'" GIB_3 FOLLOWS("db"))));
+    deploy(MANIFEST(ENTRY("db", GIB_1)));
+    EXPECT(_i == 0 ? "db:n2 vip:n2" : "db:n1 vip:-");
+}
+END_TEST
+
+START_TEST(a_rebalance_counts_a_target_with_its_followers)
+{
+    run_pair();
+    ck_assert_uint_eq(count_rebalance_moves(), 0);
+    must(MANIFEST(ENTRY("a", ON("n1")), ENTRY("b", ON("n1"))));
+    settle();
+    ck_assert_uint_eq(count_rebalance_moves(), 1);
+}
+END_TEST
+
+START_TEST(a_new_target_moves_the_follower_but_a_job_stays)
+{
+    run_pair();
+    deploy(
+        MANIFEST(ENTRY("cache", ON("n2")), ENTRY("dump", ",'restart':'temporary'" FOLLOWS("vip"))));
+    struct apply_result result = apply(state, MANIFEST(ENTRY("vip", FOLLOWS("cache"))));
+    ck_assert(((const Brood__PlanStep *)result.plan->pdata[0])->moves);
+    apply_result_clear(&result);
+    settle();
+    EXPECT("cache:n2 db:n1 dump:n1 vip:n2");
+    ck_assert_str_eq(child("dump")->reason,
+                     "its placement forbids 'n1': it follows 'vip'; it is temporary, and stays");
+}
+END_TEST
+
+START_TEST(a_follower_may_come_before_its_target_in_a_supervisors_order)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 4, "boot");
+    deploy(apply_manifest("{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY(
+        "vip", FOLLOWS("db")) "," ENTRY("db", "") "]}"));
+    ck_assert_ptr_nonnull(child("db")->node);
+    ck_assert_pstr_eq(child("vip")->node, child("db")->node);
+}
+END_TEST
+
+START_TEST(a_follower_that_cannot_be_started_fails_without_trying_other_nodes)
+{
+    run_pair();
+    must(MANIFEST(ENTRY("bad", FOLLOWS("db"))));
+    round_at(NOW_MS);
+    Brood__Command *failure = report(state, "bad", BROOD__CHILD_STATE__FAILED, true);
+    MESSAGE_SET(failure->report->report->children[0], failure,
+                BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND);
+    must(failure);
+    ck_assert_int_eq(child("bad")->state, BROOD__CHILD_STATE__FAILED);
+}
+END_TEST
+
+START_TEST(cycles_and_services_are_refused_as_targets)
+{
+    run_pair();
+    refused(MANIFEST(ENTRY("db", FOLLOWS("vip"))), "cycle");
+    refused(MANIFEST(ENTRY("a", FOLLOWS("b")), ENTRY("b", FOLLOWS("a"))), "cycle");
+    refused(MANIFEST(ENTRY("a", FOLLOWS("web")), ENTRY("web", ",'count':2")), "is a service");
+    deploy(MANIFEST(ENTRY("db", FOLLOWS("vip")), ENTRY("vip", ""))); /* reversed at once */
+    EXPECT("db:n1 vip:n1");
+    deploy(MANIFEST(ENTRY("web", ",'count':1" FOLLOWS("web-0"))));
+    ck_assert_ptr_nonnull(strstr(child("web-0")->reason, "cycle"));
+}
+END_TEST
+
+/* ---------------------------------------------------------------- warnings */
+
+START_TEST(what_no_node_has_is_a_warning_and_a_part_of_the_reason)
+{
+    boot("n1", 4, "boot");
+    add_node("n2", "a");
+    struct apply_result result =
+        apply(state, MANIFEST(ENTRY("a", ",'placement':{'require':['zone == a','dsik == "
+                                         "ssd'],'prefer':['dsik','node in (n1, n7)']}"),
+                              ENTRY("b", FOLLOWS("web-0")), ENTRY("web", ",'count':1"),
+                              ENTRY("c", FOLLOWS("dv"))));
+    const Brood__PlanStep *const *steps = (const Brood__PlanStep *const *)result.plan->pdata;
+    ck_assert(steps[0]->n_warnings == 2 && steps[1]->n_warnings == 0 && steps[3]->n_warnings == 1);
+    ck_assert_str_eq(steps[0]->warnings[0], "no node has the label 'dsik'");
+    ck_assert_str_eq(steps[0]->warnings[1], "there is no node 'n7'");
+    apply_result_clear(&result);
+    settle();
+    ck_assert(g_str_has_suffix(child("a")->reason,
+                               "; no node has the label 'dsik'; there is no node 'n7'"));
+    boot("n2", 2, "boot");
+    result = apply(state, MANIFEST(ENTRY("db", GIB_8)));
+    ck_assert_str_eq(((const Brood__PlanStep *)result.plan->pdata[0])->warnings[0],
+                     "it needs 8 GiB of memory, and no node has more than 4 GiB");
+    apply_result_clear(&result);
+}
+END_TEST
+
+TCase *placement_tests(void)
+{
+    TCase *tests = tcase_create("placement");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, one_round_places_no_more_than_fits_and_the_rest_when_memory_is_free);
+    tcase_add_test(tests, a_large_round_counts_memory_too);
+    tcase_add_test(tests, a_node_that_reports_no_memory_takes_any_limit);
+    tcase_add_test(tests, a_pending_child_does_not_take_the_memory_of_one_that_returns);
+    tcase_add_test(tests, a_reservation_ends_when_its_child_is_stopped);
+    tcase_add_test(tests, a_node_that_returns_with_less_memory_takes_back_what_fits);
+    tcase_add_test(tests, two_children_can_swap_full_nodes);
+    tcase_add_test(tests, a_raised_limit_moves_the_child_that_no_longer_fits_and_the_plan_says_so);
+    tcase_add_test(tests, a_move_needs_memory_and_reserves_it);
+    tcase_add_test(tests, a_rebalance_moves_only_what_fits);
+    tcase_add_test(tests, a_replica_for_each_node_comes_before_pending_children);
+    tcase_add_test(tests, a_surge_replica_that_does_not_fit_leaves_the_old_one_running);
+    tcase_add_test(tests, a_follower_waits_for_a_target_that_has_no_node);
+    tcase_add_test(tests, a_follower_runs_on_while_its_target_restarts_stops_or_is_removed);
+    tcase_add_test(tests, a_chain_follows_a_move_a_drain_and_a_loss);
+    tcase_add_test(tests, replicas_follow_within_their_budget);
+    tcase_add_test(tests, a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget);
+    tcase_add_test(tests, a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain);
+    tcase_add_test(tests, a_follower_that_does_not_fit_waits_and_does_not_block_its_target);
+    tcase_add_loop_test(tests, a_target_prefers_memory_for_the_followers_of_its_own_supervisor, 0,
+                        2);
+    tcase_add_test(tests, a_rebalance_counts_a_target_with_its_followers);
+    tcase_add_test(tests, a_new_target_moves_the_follower_but_a_job_stays);
+    tcase_add_test(tests, a_follower_may_come_before_its_target_in_a_supervisors_order);
+    tcase_add_test(tests, a_follower_that_cannot_be_started_fails_without_trying_other_nodes);
+    tcase_add_test(tests, cycles_and_services_are_refused_as_targets);
+    tcase_add_test(tests, what_no_node_has_is_a_warning_and_a_part_of_the_reason);
+    return tests;
+}
