@@ -23,6 +23,8 @@
 #define HTTP_DEFAULT "127.0.0.1:0"
 #define LOCK_TRIES 20
 #define LOCK_PAUSE_MS 10
+#define CLUSTER_AGAIN_MS                                                                           \
+    10000 /* between tries to store its id, and between warnings about another */
 #define PRUNE_MS (UINT64_C(3600) * 1000)
 /* A service manager may signal all our processes at once: wait for the warden's order to leave. */
 #define RESTART_MS 500
@@ -127,10 +129,64 @@ static Brood__AgentRegistration *agent_describe(void *data)
     return registration;
 }
 
+/* ---------------------------------------------------------------- the node's cluster */
+
+static void write_cluster(uv_work_t *work)
+{
+    struct agent *agent = work->data;
+    identity_save_cluster(agent->options->data_dir, agent->cluster_save.id,
+                          &agent->cluster_save.error);
+}
+
+static void on_cluster_written(uv_work_t *work, int status)
+{
+    struct agent *agent = work->data;
+    g_autoptr(GError) error = g_steal_pointer(&agent->cluster_save.error);
+    (void)status;
+    if (error == NULL) return;
+    g_warning("the cluster's id is not stored yet: %s", error->message);
+    agent->cluster_save.next_ms = clock_boot_ms() + CLUSTER_AGAIN_MS;
+}
+
+/* A job of its own, because an fsync may take longer than the store lets a write take. */
+static void save_cluster(struct agent *agent)
+{
+    if (store_identity(agent->store)->cluster_id != NULL ||
+        session_cluster_id(agent->session) == NULL || clock_boot_ms() < agent->cluster_save.next_ms)
+        return;
+    agent->cluster_save.next_ms = UINT64_MAX;
+    g_strlcpy(agent->cluster_save.id, session_cluster_id(agent->session),
+              sizeof agent->cluster_save.id);
+    agent->cluster_save.work.data = agent;
+    uv_queue_work(&agent->loop, &agent->cluster_save.work, write_cluster, on_cluster_written);
+}
+
+/* For g_free; NULL if no server of another cluster has responded since the last grant. */
+static char *describe_wrong_cluster(const struct agent *agent)
+{
+    const char *refusal = session_wrong_cluster(agent->session);
+    if (refusal == NULL) return NULL;
+    return g_strdup_printf(
+        "%s. The agent keeps trying. Check --servers, and whether that server has started without "
+        "its data directory. To join that cluster instead, stop the agent, delete the files "
+        "cluster-id and agent-id in %s, and start it again",
+        refusal, agent->options->data_dir);
+}
+
+static void on_wrong_cluster(void *data)
+{
+    struct agent *agent = data;
+    if (clock_boot_ms() < agent->wrong_cluster_log_ms) return;
+    agent->wrong_cluster_log_ms = clock_boot_ms() + CLUSTER_AGAIN_MS;
+    g_autofree char *text = describe_wrong_cluster(agent);
+    g_warning("%s", text);
+}
+
 /* ---------------------------------------------------------------- the session's callbacks */
 
 static void on_lease(const struct lease *lease, void *data)
 {
+    save_cluster(data);
     agent_feed(data, &(struct supervisor_event){.kind = EVENT_LEASE, .lease = *lease});
 }
 
@@ -275,6 +331,7 @@ static bool open_session(struct agent *agent, GError **error)
         .left = agent_on_left,
         .servers = on_servers,
         .warden_has_read = warden_has_read,
+        .wrong_cluster = on_wrong_cluster,
     };
     agent->session =
         session_open(&agent->loop, servers, agent->options->tls, agent->options->token,
@@ -335,6 +392,8 @@ static char *describe_status(void *data)
                                              .in_outage = view.in_outage,
                                              .watchdog = agent->watchdog};
     message_autofree Brood__LocalStatus *status = local_status_new(&input, clock_boot_ms());
+    status->cluster_id = g_strdup(session_cluster_id(agent->session));
+    status->wrong_cluster = describe_wrong_cluster(agent);
     return json_encode_text(&status->base, NULL);
 }
 

@@ -18,6 +18,7 @@
 #include "agent/store/store.h"
 #include "agent/warden_link.h"
 #include "base/deadline.h"
+#include "model/limits.h"
 
 /* Added to the children's time limits in a leave, for the final kills. */
 #define LEAVE_SLACK_MS 1000
@@ -56,6 +57,13 @@ struct agent {
     struct deadline save_again;          /* while there are unsaved records */
     struct warden_lease inherited_lease; /* from the previous agent; all zero: none */
     struct warden_watchdog watchdog;     /* all zero: the warden has not reported it */
+    struct {
+        uv_work_t work;
+        char id[LIMIT_NAME_SIZE + 1];
+        GError *error;    /* of that job */
+        uint64_t next_ms; /* the earliest next try; UINT64_MAX while it runs, and once it is done */
+    } cluster_save;       /* stores the id of the node's cluster */
+    uint64_t wrong_cluster_log_ms; /* when that may be logged again */
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */

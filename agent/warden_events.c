@@ -80,8 +80,8 @@ static void on_ready(void *data)
     agent_feed(agent, &(struct supervisor_event){
                           .kind = EVENT_LEASE, .lease = lease_of_message(&agent->inherited_lease)});
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LISTED});
-    session_start(agent->session, &agent->inherited_lease, agent_http_address(agent->http),
-                  agent->options->advertise);
+    session_start(agent->session, store_identity(agent->store)->cluster_id, &agent->inherited_lease,
+                  agent_http_address(agent->http), agent->options->advertise);
     if (agent->leaving) agent_leave_begin(agent);
 }
 

@@ -77,6 +77,9 @@ static const struct {
     {"lease_unconfirmed", "bring the nodes back, or check that they are off before you confirm"},
     {"era_unsettled", "bring the nodes back, or check that they are off before you confirm"},
     {"nodes_set_aside", "brood nodes; then the log of that node's agent"},
+    {"foreign_agents",
+     "if this cluster is new by mistake, mount the servers' data directories and restart them; "
+     "otherwise see 'brood agent status' on that node"},
     {"agent_waits", "look at that node's disk, and at its agent's log"},
 };
 
@@ -112,6 +115,7 @@ static void judge_server(cJSON *status, const struct status_server *server)
         if (!g_str_has_prefix(alarm->code, "nodes_")) judge_alarm(status, alarm, subject);
     }
     add_warnings(status, server->cluster, "lease_option_ignored");
+    add_warnings(status, server->cluster, "foreign_agents");
 }
 
 /* ---------------------------------------------------------------- nodes */
@@ -256,6 +260,7 @@ static cJSON *status_new(void)
     cJSON *status = cJSON_CreateObject();
     cJSON_AddBoolToObject(status, "ok", false);
     cJSON_AddStringToObject(status, "summary", "");
+    cJSON_AddNullToObject(status, "cluster_id");
     cJSON_AddNullToObject(status, "tolerance");
     cJSON_AddArrayToObject(status, "problems");
     cJSON_AddArrayToObject(status, "warnings");
@@ -283,6 +288,8 @@ static void summarise(cJSON *status, const struct status_known *known)
     g_autofree char *third = count_text(children, "child", "children");
     g_autofree char *text = g_strjoin(", ", first, second, third, NULL);
     cJSON_ReplaceItemInObjectCaseSensitive(status, "summary", cJSON_CreateString(text));
+    cJSON_ReplaceItemInObjectCaseSensitive(status, "cluster_id",
+                                           cJSON_CreateString(known->cluster->cluster_id));
     if (known->cluster->tolerance == NULL) return;
     cJSON_ReplaceItemInObjectCaseSensitive(status, "tolerance",
                                            json_encode(&known->cluster->tolerance->base));

@@ -58,6 +58,16 @@ struct proposal {
     unsigned *counter; /* may be NULL */
 };
 
+static void log_new_cluster(const struct leader_loop *loop, const Brood__Command *command)
+{
+    if (command->kind_case != BROOD__COMMAND__KIND_PUT_CLUSTER) return;
+    const char *id = state_settings(shared_state_peek(loop->state)).cluster_id;
+    if (g_strcmp0(command->put_cluster->cluster_id, id) != 0) return;
+    g_message("created a new, empty cluster with the id %s. If you expected an existing cluster, "
+              "stop this server and check that its data directory is mounted",
+              id);
+}
+
 static void on_done(struct operation *operation)
 {
     g_autofree struct proposal *proposal = operation->data;
@@ -69,6 +79,7 @@ static void on_done(struct operation *operation)
         /* If an expiry was refused, so were refreshes: every name gets its whole time again. */
         if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
     }
+    if (code == FAULT_NONE) log_new_cluster(loop, proposal->command);
     /* The state machine may have refused a decision as stale. */
     if (loop->leads) reconciler_requeue(loop->reconciler, proposal->command);
     message_free(proposal->command);

@@ -38,7 +38,7 @@ tags:
   - name: health
     description: "Health checks and metrics"
   - name: agents
-    description: "The internal protocol between agents and servers"
+    description: "The internal protocol between agents and servers. An agent that has registered before names its cluster in the request header X-Brood-Cluster. A server of another cluster responds with 421 `wrong_cluster`"
 paths:
   /v1/agents/{name}:
     put:
@@ -3332,8 +3332,8 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits, lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
-        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
+        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
         max_outage_ms: {"type": "integer", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "properties": {"duration_ms": {"type": "integer"}, "ends_at": {"type": "string", "format": "date-time"}}}
         witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}

@@ -20,7 +20,8 @@ struct forwarded {
 };
 
 static const char *const request_headers[] = {
-    "Accept", "Content-Type", "If-Match", "If-None-Match", "Idempotency-Key", "Authorization",
+    "Accept",        "Content-Type",        "If-Match", "If-None-Match", "Idempotency-Key",
+    "Authorization", FOREIGN_AGENTS_HEADER,
 };
 static const char *const response_headers[] = {
     "Content-Type",   "ETag",

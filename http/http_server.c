@@ -37,6 +37,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->options.version = g_strdup(options->version != NULL ? options->version : "");
     server->options.hosts = (const char *const *)g_strdupv((char **)options->hosts);
     server->agent_certificates = agent_certificates_new();
+    server->foreign_agents = foreign_agents_new();
     server->plane = plane;
     server->opened_ms = clock_wall_ms();
     server->port = port;
@@ -84,6 +85,7 @@ void http_server_free(struct http_server *server)
     blob_store_free(server->blobs);
     g_free(server->threads);
     agent_certificates_free(server->agent_certificates);
+    foreign_agents_free(server->foreign_agents);
     g_strfreev((char **)server->options.hosts);
     audit_close(server->audit);
     g_free((char *)server->options.listen);

@@ -8,6 +8,7 @@
 #include "controlplane/decide/agent_responses.h"
 #include "controlplane/decide/waiters.h"
 #include "http/auth/certificate_expiry.h"
+#include "http/auth/foreign_agents.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"
@@ -71,6 +72,7 @@ struct http_server {
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
     struct agent_certificates *agent_certificates;
+    struct foreign_agents *foreign_agents;
     struct blob_store *blobs;
     struct blob_upkeep *blob_upkeep;
     unsigned port, thread_count;

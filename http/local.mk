@@ -42,6 +42,7 @@ http_libhttp_a_SOURCES = \
 	http/api/blobs/server_removal.c http/api/blobs/server_removal.h \
 	http/auth/audit.c http/auth/audit.h \
 	http/auth/certificate_expiry.c http/auth/certificate_expiry.h \
+	http/auth/foreign_agents.c http/auth/foreign_agents.h \
 	http/auth/gate.c http/auth/gate.h \
 	http/auth/sender.c http/auth/sender.h
 HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTP_SERVE_LIBS) $(BLOBS_LIBS)

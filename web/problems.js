@@ -12,6 +12,7 @@ const warning_titles = {
   long_lease: 'A failover waits for an earlier lease',
   two_servers: 'Only two servers',
   nodes_at_risk: 'An outage would stop children',
+  foreign_agents: 'Agents of another cluster are refused',
   lease_option_ignored: 'A server’s --lease-ms is ignored',
 };
 const group_min = 4; // so many children with the same problem become one line

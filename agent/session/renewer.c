@@ -19,6 +19,7 @@ struct instruction {
     uint64_t lease_ms;
     struct lease_holder_options *start; /* NULL: none */
     char **servers;                     /* NULL: as before */
+    char *cluster_id;                   /* likewise */
     bool close;
 };
 
@@ -28,6 +29,7 @@ struct result {
     Brood__LeaseGrant *grant; /* NULL: none */
     bool refused;
     char *failed; /* why; NULL: it has not */
+    bool foreign; /* it has failed because the server belongs to another cluster */
     char *server;
 };
 
@@ -49,6 +51,7 @@ struct renewer {
     /* While no server responds they take turns, so that a request leaves every T/20. */
     struct attempt attempts[2];
     struct lease_holder *holder; /* NULL before the start and after the leave */
+    char *cluster_id;
     uint64_t session, lease_ms;
     int socket;
     uv_async_t instructed;
@@ -123,7 +126,8 @@ static void on_notified(uv_async_t *async)
     if (!renewer->closed && lease_changed) hooks->lease(&lease, hooks->data);
     if (!renewer->closed && result.session != 0 && result.session == renewer->begun) {
         if (result.grant != NULL) hooks->granted(result.grant, result.server, hooks->data);
-        if (result.failed != NULL) hooks->failed(result.server, result.failed, hooks->data);
+        if (result.failed != NULL)
+            hooks->failed(result.server, result.failed, result.foreign, hooks->data);
         if (result.refused) hooks->refused(hooks->data);
     }
     if (!renewer->closed && given_up) hooks->given_up(hooks->data);
@@ -172,8 +176,10 @@ static void handle_failure(struct attempt *attempt, const struct call_response *
     const struct attempt *other = attempt->other;
     struct lease timing = timing_of(renewer);
     trace_note(TRACE_LEASE, "not renewed status=%u", response->status);
-    notify_owner(renewer, (struct result){.failed = request_slot_describe_error(response),
-                                          .server = g_strdup(response->server)});
+    notify_owner(renewer,
+                 (struct result){.failed = request_slot_describe_error(response),
+                                 .foreign = call_failed_with(response, FAULT_WRONG_CLUSTER),
+                                 .server = g_strdup(response->server)});
     /* The other request has gone to the next server already, and has set this one's timer. */
     if (other->slot.call != NULL && other->sent_ms >= attempt->sent_ms) return;
     request_slot_schedule(&attempt->slot,
@@ -240,6 +246,7 @@ static void send_renewal(void *data)
     attempt->sent_ms = now_ms;
     g_strlcpy(attempt->server, endpoints_current(renewer->servers), sizeof attempt->server);
     deadline_set(&attempt->other->slot.next, now_ms + timeout_ms / 2);
+    slot->cluster_id = renewer->cluster_id;
     request_slot_send(slot, "POST", "/lease", &request.base, timeout_ms);
 }
 
@@ -274,6 +281,10 @@ static void on_instruction(uv_async_t *async)
         endpoints_update(renewer->servers, (const char *const *)instruction.servers,
                          g_strv_length(instruction.servers));
         g_strfreev(instruction.servers);
+    }
+    if (instruction.cluster_id != NULL) {
+        g_free(renewer->cluster_id);
+        renewer->cluster_id = instruction.cluster_id;
     }
     if (instruction.start != NULL)
         renewer->holder = lease_holder_open(loop_thread_loop(renewer->thread), instruction.start);
@@ -322,9 +333,14 @@ void renewer_start(struct renewer *renewer, const struct warden_lease *inherited
     uv_async_send(&renewer->instructed);
 }
 
-void renewer_begin(struct renewer *renewer, uint64_t session, uint64_t lease_ms)
+void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t session,
+                   uint64_t lease_ms)
 {
     g_assert(session != 0 && !renewer->closed);
+    g_mutex_lock(&renewer->mutex);
+    g_free(renewer->instruction.cluster_id);
+    renewer->instruction.cluster_id = g_strdup(cluster_id);
+    g_mutex_unlock(&renewer->mutex);
     send_instruction(renewer, session, lease_ms);
 }
 
@@ -380,6 +396,7 @@ static void renewer_free(uv_handle_t *handle)
     result_clear(&renewer->result);
     endpoints_free(renewer->servers);
     g_mutex_clear(&renewer->mutex);
+    g_free(renewer->cluster_id);
     g_free(renewer->node);
     g_free(renewer);
 }

@@ -22,7 +22,8 @@ struct renewer_hooks {
     /* The others concern the session that was begun last. `server` is "http://host:port". */
     void (*granted)(const Brood__LeaseGrant *grant, const char *server, void *data);
     void (*refused)(void *data); /* the session is over, and is no longer renewed */
-    void (*failed)(const char *server, const char *why, void *data); /* it is tried again */
+    /* It is tried again. `foreign`: the server belongs to another cluster. */
+    void (*failed)(const char *server, const char *why, bool foreign, void *data);
     /* After renewer_leave: no later agent can continue the lease. Not called if that has failed. */
     void (*given_up)(void *data);
 };
@@ -40,8 +41,9 @@ void renewer_close(struct renewer *renewer);
 void renewer_start(struct renewer *renewer, const struct warden_lease *inherited,
                    struct witness_socket *socket);
 /* Renews for this session from now on, beginning at once. `lease_ms` sets the timeouts until the
- * first grant. */
-void renewer_begin(struct renewer *renewer, uint64_t session, uint64_t lease_ms);
+ * first grant. `cluster_id` is copied, and may be NULL. */
+void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t session,
+                   uint64_t lease_ms);
 /* Stops renewing. Witnesses may still extend the lease. */
 void renewer_stop(struct renewer *renewer);
 /* Gives the lease up for good. Once this returns, the node vouches for nobody. */

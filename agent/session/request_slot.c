@@ -26,7 +26,9 @@ static void on_done(struct call_response *response, void *data)
 void request_slot_send(struct request_slot *slot, const char *method, const char *path,
                        const ProtobufCMessage *message, uint64_t timeout_ms)
 {
-    static const char *const headers[] = {"Accept: application/json", NULL};
+    g_autofree char *cluster =
+        slot->cluster_id != NULL ? g_strconcat("X-Brood-Cluster: ", slot->cluster_id, NULL) : NULL;
+    const char *const headers[] = {"Accept: application/json", cluster, NULL};
     g_autofree char *full_path = g_strconcat("/v1/agents/", slot->node, path, NULL);
     uint64_t connect_ms = CONNECT_TIMEOUT_MS;
     if (slot->connect_timeout_ms != 0) connect_ms = MIN(connect_ms, slot->connect_timeout_ms);

@@ -12,6 +12,7 @@ struct request_slot {
     void *owner;
     struct client *client;
     const char *node;
+    const char *cluster_id; /* NULL: not known. May be changed between requests */
     struct endpoints *endpoints;
     uint64_t connect_timeout_ms; /* 0: the default. May be changed between requests */
     const ProtobufCMessageDescriptor *response_type; /* as in call_request */
@@ -27,7 +28,8 @@ void request_slot_open(struct request_slot *slot, uv_loop_t *loop);
 /* The struct must live until the loop's next turn. */
 void request_slot_close(struct request_slot *slot);
 
-/* Sends `message` (NULL: no body) to /v1/agents/{node}{path}. */
+/* Sends `message` (NULL: no body) to /v1/agents/{node}{path}. The request names the node's cluster,
+ * so that a server of another one responds with FAULT_WRONG_CLUSTER and does nothing. */
 void request_slot_send(struct request_slot *slot, const char *method, const char *path,
                        const ProtobufCMessage *message, uint64_t timeout_ms);
 /* Cancels the request in flight and the timer. */

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/message.h"
+#include "model/spec/spec.h"
 #include <inttypes.h>
 #include <malloc.h>
 
@@ -28,6 +29,8 @@ struct session {
     struct endpoints *poll_servers; /* for polls, which any server handles */
     char *known_servers;            /* as last received from the cluster; NULL: never */
     char *node;
+    char *cluster_id;    /* NULL: the node has never registered */
+    char *wrong_cluster; /* see session_wrong_cluster */
     struct reports *reports;
     struct session_hooks hooks;
     struct lease lease;
@@ -56,8 +59,14 @@ struct session {
 /* ----------------------------------------------------------------- requests */
 
 static void log_failure(struct session *session, const char *what, const char *server,
-                        const char *why)
+                        const char *why, bool foreign)
 {
+    if (foreign) {
+        g_free(session->wrong_cluster);
+        session->wrong_cluster = g_strdup_printf("refused by %s with %s", server, why);
+        session->hooks.wrong_cluster(session->hooks.data);
+        return;
+    }
     uint64_t now_ms = clock_boot_ms();
     if (session->failure_logged_ms != 0 && now_ms - session->failure_logged_ms <= LOG_AGAIN_MS)
         return;
@@ -70,7 +79,8 @@ static uint64_t fail_over(struct request_slot *slot, const char *what,
                           const struct call_response *response)
 {
     g_autofree char *why = request_slot_describe_error(response);
-    log_failure(slot->owner, what, response->server, why);
+    log_failure(slot->owner, what, response->server, why,
+                call_failed_with(response, FAULT_WRONG_CLUSTER));
     /* A grant may have selected another server meanwhile. Moving on from that one could lead back
      * to the one that has failed, every time. */
     if (!g_str_equal(response->server, endpoints_current(slot->endpoints))) return 0;
@@ -390,7 +400,8 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
 {
     struct session *session = data;
     endpoints_select(session->servers, server);
-    if (session->failure_logged_ms != 0) try_again(session);
+    if (session->failure_logged_ms != 0 || session->wrong_cluster != NULL) try_again(session);
+    g_clear_pointer(&session->wrong_cluster, g_free);
     session->failure_logged_ms = 0;
     session_update_servers(session, grant->servers, grant->n_servers);
     session_note_newest(session, grant->assignments_index);
@@ -408,9 +419,9 @@ static void on_given_up(void *data)
     session_report(session, 0);
 }
 
-static void on_renewal_failed(const char *server, const char *why, void *data)
+static void on_renewal_failed(const char *server, const char *why, bool foreign, void *data)
 {
-    log_failure(data, "renewal", server, why);
+    log_failure(data, "renewal", server, why, foreign);
 }
 
 /* ---------------------------------------------------------------- registration */
@@ -426,11 +437,22 @@ static void begin_renewals(void *data)
     bool waits =
         now_ms >= session->lease.end_ms && !session->hooks.warden_has_read(session->hooks.data);
     deadline_set(&session->renewals_begin, waits ? now_ms + UNREAD_RETRY_MS : UINT64_MAX);
-    if (!waits) renewer_begin(session->renewer, session->id, session->lease.lease_ms);
+    if (!waits)
+        renewer_begin(session->renewer, session->cluster_id, session->id, session->lease.lease_ms);
+}
+
+/* The first id stays. `id` may be NULL. */
+static void adopt_cluster(struct session *session, const char *id)
+{
+    if (session->cluster_id != NULL || id == NULL || !name_is_valid(id)) return;
+    session->cluster_id = g_strdup(id);
+    session->registering.cluster_id = session->polling.cluster_id = session->reporting.cluster_id =
+        session->cluster_id;
 }
 
 static void apply_registration(struct session *session, const Brood__AgentRegistered *registered)
 {
+    adopt_cluster(session, registered->cluster_id);
     session->id = registered->session;
     session->index = 0;
     session->min_index = registered->index;
@@ -548,6 +570,8 @@ static void session_free(void *data)
     endpoints_free(session->poll_servers);
     message_free(session->witness);
     g_free(session->known_servers);
+    g_free(session->cluster_id);
+    g_free(session->wrong_cluster);
     g_free(session->node);
     g_free(session);
 }
@@ -592,8 +616,8 @@ fail:
     return NULL;
 }
 
-void session_start(struct session *session, const struct warden_lease *inherited,
-                   const char *listen, const char *advertise)
+void session_start(struct session *session, const char *cluster_id,
+                   const struct warden_lease *inherited, const char *listen, const char *advertise)
 {
     g_assert(session->id == 0);
     g_autoptr(GError) error = NULL;
@@ -609,6 +633,7 @@ void session_start(struct session *session, const struct warden_lease *inherited
         session->witness = message_copy(&witness_socket_identity(socket)->base);
         session->witness->name = g_strdup(session->node);
     }
+    adopt_cluster(session, cluster_id);
     session->lease = lease_of_message(inherited);
     renewer_start(session->renewer, inherited, socket);
     request_slot_schedule(&session->registering, 0);
@@ -622,6 +647,16 @@ struct lease_view session_lease_view(const struct session *session)
 uint64_t session_id(const struct session *session)
 {
     return session->id;
+}
+
+const char *session_cluster_id(const struct session *session)
+{
+    return session->cluster_id;
+}
+
+const char *session_wrong_cluster(const struct session *session)
+{
+    return session->wrong_cluster;
 }
 
 char **session_urls(const struct session *session, const char *path)

@@ -28,6 +28,7 @@ struct session_hooks {
     void (*servers)(const char *servers, void *data);
     bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
     void (*announced)(void *data);       /* after session_announce_leave */
+    void (*wrong_cluster)(void *data);   /* see session_wrong_cluster. It keeps trying */
 };
 
 struct session;
@@ -38,6 +39,11 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
                              GError **error);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);
+/* Of the node's cluster. NULL: it has none yet. Borrowed, and constant once it is set. */
+const char *session_cluster_id(const struct session *session);
+/* The refusal by a server of another cluster, if there was one since the last grant; else NULL.
+ * Borrowed until the loop's next turn. */
+const char *session_wrong_cluster(const struct session *session);
 /* The newest revision received from any server; 0: none yet. */
 uint64_t session_newest_index(const struct session *session);
 /* As endpoints_urls, of the servers; first that which gave the last assignments. */
@@ -46,10 +52,11 @@ char **session_urls(const struct session *session, const char *path);
 void session_close(struct session *session);
 
 /* Starts the session: registers until a server accepts, and again whenever the session is over.
- * `inherited` is the lease of the previous agent, or all zero. `listen` and `advertise` are as for
- * witness_socket_open. */
-void session_start(struct session *session, const struct warden_lease *inherited,
-                   const char *listen, const char *advertise);
+ * `cluster_id` is that of the node's cluster; with NULL, the first cluster that accepts becomes the
+ * node's. `inherited` is the lease of the previous agent, or all zero. `listen` and `advertise` are
+ * as for witness_socket_open. */
+void session_start(struct session *session, const char *cluster_id,
+                   const struct warden_lease *inherited, const char *listen, const char *advertise);
 /* The lease at this moment. */
 struct lease_view session_lease_view(const struct session *session);
 

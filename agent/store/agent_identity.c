@@ -1,8 +1,11 @@
 #include "agent/store/agent_identity.h"
+#include "base/error.h"
 #include "base/fail_errno.h"
+#include "base/files/new_file.h"
 #include "base/files/small_file.h"
 #include "base/random.h"
 #include "model/limits.h"
+#include "model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -106,12 +109,35 @@ static bool open_instance(struct identity *identity, const char *directory, GErr
     return small_file_replace(path, kept->str, kept->len, error);
 }
 
+/* ---------------------------------------------------------------- its cluster */
+
+/* An unreadable file must not count as a missing one, which would let the agent join any cluster.
+ */
+static bool read_cluster(struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "cluster-id", NULL);
+    if (access(path, F_OK) != 0 && errno == ENOENT) return true;
+    if ((identity->cluster_id = small_file_read(path, error)) == NULL) return false;
+    return name_is_valid(identity->cluster_id) ||
+           error_set(error, ERROR_INVALID, "'%s' does not hold a cluster's id", path);
+}
+
+bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "cluster-id", NULL);
+    g_autofree char *text = g_strconcat(cluster_id, "\n", NULL);
+    return new_file_replace(path, text, strlen(text), error);
+}
+
+/* ---------------------------------------------------------------- opening and closing */
+
 bool identity_open(struct identity *identity, const char *directory, GError **error)
 {
     *identity = (struct identity){.machine = machine_digest(),
                                   .boot_id = small_file_read(BOOT_ID_FILE, NULL)};
     if (identity->boot_id == NULL) return fail_errno(error, "read", BOOT_ID_FILE);
-    return open_id(identity, directory, error) && open_instance(identity, directory, error);
+    return read_cluster(identity, directory, error) && open_id(identity, directory, error) &&
+           open_instance(identity, directory, error);
 }
 
 bool identity_settle(const struct identity *identity, const char *directory, GError **error)
@@ -126,5 +152,6 @@ void identity_close(struct identity *identity)
     g_free(identity->boot_id);
     g_free(identity->machine);
     g_free(identity->instance);
+    g_free(identity->cluster_id);
     if (identity->former != NULL) g_ptr_array_unref(identity->former);
 }

@@ -1,4 +1,4 @@
-/* agent_identity.h — the id of a data directory's agent, and of its recent starts.
+/* agent_identity.h — the ids of a data directory's agent, of its recent starts and of its cluster.
  *
  * The id is stored with the machine's id and the inode of its own file. A copied or restored
  * directory does not match them: its agent takes a new id and drops the original's records. A clone
@@ -16,6 +16,7 @@ struct identity {
     char *machine;     /* a digest of /etc/machine-id; "none" where there is none */
     char *instance;    /* of this start */
     GPtrArray *former; /* the starts before it, newest first; at most LIMIT_AGENT_STARTS */
+    char *cluster_id;  /* as stored at this start; NULL: it had never registered */
     bool is_new;       /* the id is new, so other files in the directory are not ours */
     bool was_copied;   /* … because the one that was there belongs somewhere else */
     bool same_boot;    /* the last start was on this boot */
@@ -25,6 +26,8 @@ struct identity {
 bool identity_open(struct identity *identity, const char *directory, GError **error);
 /* Stores a new id. Call it after removing the other agent's records. */
 bool identity_settle(const struct identity *identity, const char *directory, GError **error);
+/* Durably stores the id of the agent's cluster. Blocks; any thread. */
+bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error);
 void identity_close(struct identity *identity);
 
 #endif

@@ -85,6 +85,11 @@ static void print_status(const Brood__LocalStatus *status)
     g_autoptr(cJSON) json = json_encode(&status->base);
     print_lease(status->node, status->lease);
     print_watchdog(status->watchdog);
+    if (status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
+    if (status->wrong_cluster != NULL) {
+        g_autofree char *text = text_for_terminal(status->wrong_cluster);
+        printf("warning: %s\n", text);
+    }
     print_witnesses(status);
     putchar('\n');
     if (status->n_children == 0) puts("no children");

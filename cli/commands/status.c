@@ -139,6 +139,7 @@ static void print_status(const cJSON *status)
     const cJSON *warnings = json_member(status, "warnings");
     const char *tolerance = json_string(json_member(status, "tolerance"), "detail");
     const char *summary = json_string(status, "summary");
+    const char *cluster_id = json_string(status, "cluster_id");
     if (json_true(status, "ok")) {
         printf("%s: %s\n", cJSON_GetArraySize(warnings) > 0 ? "no problems" : "all is well",
                summary);
@@ -147,6 +148,7 @@ static void print_status(const cJSON *status)
         if (*summary != '\0') printf("there are %s\n", summary);
     }
     if (tolerance != NULL) puts(tolerance);
+    if (cluster_id != NULL) printf("cluster id: %s\n", cluster_id);
     print_lines("warning", warnings);
     print_lines("note", json_member(status, "notes"));
 }

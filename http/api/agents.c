@@ -41,11 +41,13 @@ static void register_done(struct request *request, struct apply_result *result)
     const struct state *state = shared_state_read(request->thread->plane->state);
     struct cluster_settings settings = state_settings(state);
     g_auto(GStrv) servers = state_server_addresses(state);
+    g_autofree char *cluster_id = g_strdup(settings.cluster_id);
     shared_state_done(request->thread->plane->state);
     MESSAGE_SET(&response, index, result->revision);
     response.has_lease_ms = response.has_kill_budget_ms = true;
     response.lease_ms = settings.lease_ms;
     response.kill_budget_ms = settings.kill_budget_ms;
+    response.cluster_id = cluster_id;
     response.servers = servers;
     response.n_servers = g_strv_length(servers);
     response_message(request, MHD_HTTP_OK, &response.base);

@@ -133,6 +133,13 @@ static void of_agent_certificates(const struct alarms *alarms, const struct stat
                 MAX(days, 0));
 }
 
+static void of_foreign_agents(const struct alarms *alarms, bool authenticated)
+{
+    g_autofree char *text = foreign_agents_describe(alarms->thread->server->foreign_agents,
+                                                    authenticated, clock_boot_ms());
+    if (text != NULL) raise_alarm(alarms, "foreign_agents", "%s", text);
+}
+
 static void of_unconfirmed_leases(const struct alarms *alarms, const struct state *state)
 {
     const struct leases *leases = leader_loop_leases(alarms->thread->plane->leader);
@@ -188,6 +195,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     struct bad_nodes bad = {0};
 
     of_this_server(&alarms, status);
+    of_foreign_agents(&alarms, true);
     if (status->leads) of_other_servers(&alarms);
     if (status->leads && status->moves_held_ms > 0) {
         raise_alarm(&alarms, "moves_held",
@@ -267,6 +275,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
         g_autofree char *risk = tolerance_describe_risk(tolerance);
         raise_alarm(&warnings, "nodes_at_risk", "%s", risk);
     }
+    of_foreign_agents(&warnings, false); /* a stranger must not be able to raise an alarm */
     g_autofree char *ignored = controlplane_describe_ignored_lease(thread->plane, state);
     if (ignored != NULL) raise_alarm(&warnings, "lease_option_ignored", "%s", ignored);
 }

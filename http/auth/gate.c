@@ -410,10 +410,32 @@ static void resolve_token(struct request *request, enum wake_reason reason)
     request_resume(request);
 }
 
+/* This precedes authentication, because no token of another cluster is known here. False after
+ * responding with a problem. */
+static bool check_cluster(struct request *request)
+{
+    if (request->route->right != RIGHT_AGENT) return true;
+    const struct agent_claim claim = {
+        .node = request->arguments[0],
+        .cluster_id = request_header(request, FOREIGN_AGENTS_HEADER),
+        .address = request->caller.from,
+        .authenticated =
+            !options_of(request)->tokens || is_for_path(request, BROOD__TOKEN__KIND__NODE),
+    };
+    if (claim.cluster_id == NULL) return true; /* it has never registered */
+    struct fault fault;
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    bool is_ours = foreign_agents_check(request->thread->server->foreign_agents, &claim,
+                                        state_settings(state).cluster_id, clock_boot_ms(), &fault);
+    shared_state_done(request->thread->plane->state);
+    return is_ours || response_fault(request, &fault);
+}
+
 void gate_enter(struct request *request)
 {
     struct fault fault;
     identify_by_connection(request);
+    if (!check_cluster(request)) return;
     /* A token left over from another cluster must not stand in the way of these. */
     bool needs_no_token =
         request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;

@@ -176,6 +176,13 @@ char *store_read_servers(const struct store *store, const char *given)
     return NULL;
 }
 
+/* There is only one cluster here. */
+bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
+{
+    (void)directory, (void)cluster_id, (void)error;
+    return true;
+}
+
 /* A node has one agent at a time here. */
 bool store_claim(struct store *store, const char *pid_file, GError **error)
 {

@@ -35,7 +35,8 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
             DONE,
             "all is well: 1 server, 2 nodes that are ready, 1 child\n"
             "The cluster has no server to spare. "
-            "Children would survive an outage of the servers.\n",
+            "Children would survive an outage of the servers.\n"
+            f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
         ),
         "status",
     )

@@ -1,0 +1,71 @@
+#include "http/auth/foreign_agents.h"
+#include "model/spec/spec.h"
+#include <glib.h>
+#include <string.h>
+
+struct refusal {
+    char *text;
+    uint64_t until_ms; /* 0: there was none */
+};
+
+struct foreign_agents {
+    GMutex mutex;
+    struct refusal latest[2]; /* by `authenticated` */
+};
+
+struct foreign_agents *foreign_agents_new(void)
+{
+    struct foreign_agents *agents = g_new0(struct foreign_agents, 1);
+    g_mutex_init(&agents->mutex);
+    return agents;
+}
+
+void foreign_agents_free(struct foreign_agents *agents)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(agents->latest); i++)
+        g_free(agents->latest[i].text);
+    g_mutex_clear(&agents->mutex);
+    g_free(agents);
+}
+
+static void record(struct foreign_agents *agents, const struct agent_claim *claim,
+                   const char *own_id, uint64_t now_ms)
+{
+    g_autofree char *text = g_strdup_printf(
+        "agents of another cluster are refused: node %s at %s belongs to cluster %s, and this is "
+        "cluster %s%s",
+        claim->node, claim->address, claim->cluster_id, own_id,
+        claim->authenticated ? "" : " (the request had no valid credentials)");
+    g_mutex_lock(&agents->mutex);
+    struct refusal *latest = &agents->latest[claim->authenticated];
+    bool is_first = now_ms >= latest->until_ms;
+    g_free(latest->text);
+    *latest = (struct refusal){g_strdup(text), now_ms + FOREIGN_AGENTS_REPORT_MS};
+    g_mutex_unlock(&agents->mutex);
+    if (is_first) g_warning("%s", text);
+}
+
+bool foreign_agents_check(struct foreign_agents *agents, const struct agent_claim *claim,
+                          const char *own_id, uint64_t now_ms, struct fault *fault)
+{
+    if (*own_id == '\0')
+        return fault_set(fault, FAULT_NO_LEADER, "", "this server does not know its cluster yet");
+    if (strcmp(claim->cluster_id, own_id) == 0) return true;
+    if (!name_check(claim->node, "", fault)) return false;
+    /* An id is also a valid name, which makes it safe to log. */
+    if (!name_is_valid(claim->cluster_id))
+        return fault_set(fault, FAULT_INVALID, "", FOREIGN_AGENTS_HEADER " is not a cluster's id");
+    record(agents, claim, own_id, now_ms);
+    return fault_set(fault, FAULT_WRONG_CLUSTER, "",
+                     "the server belongs to cluster %s, and node %s to cluster %s", own_id,
+                     claim->node, claim->cluster_id);
+}
+
+char *foreign_agents_describe(struct foreign_agents *agents, bool authenticated, uint64_t now_ms)
+{
+    g_mutex_lock(&agents->mutex);
+    const struct refusal *latest = &agents->latest[authenticated];
+    char *text = now_ms < latest->until_ms ? g_strdup(latest->text) : NULL;
+    g_mutex_unlock(&agents->mutex);
+    return text;
+}
