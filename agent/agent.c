@@ -85,8 +85,8 @@ static void describe_labels(Brood__AgentRegistration *registration, const char *
     registration->n_labels = count;
 }
 
-static void describe_identity(Brood__AgentRegistration *registration,
-                              const struct identity *identity)
+void agent_describe_identity(Brood__AgentRegistration *registration,
+                             const struct identity *identity)
 {
     registration->id = g_strdup(identity->id);
     registration->boot_id = g_strdup(identity->boot_id);
@@ -112,7 +112,7 @@ static Brood__AgentRegistration *agent_describe(void *data)
 {
     struct agent *agent = data;
     Brood__AgentRegistration *registration = message_new(&brood__agent_registration__descriptor);
-    describe_identity(registration, store_identity(agent->store));
+    agent_describe_identity(registration, store_identity(agent->store));
     registration->address = agent_address(agent);
     registration->http = g_strdup(agent_http_address(agent->http));
     registration->http_key = g_strdup(agent_http_key(agent->http));
@@ -283,7 +283,11 @@ static bool write_pid(struct agent *agent, GError **error)
     agent->pid_file = agent->options->pid_file != NULL
                           ? g_strdup(agent->options->pid_file)
                           : g_build_filename(agent->options->data_dir, "agent.pid", NULL);
-    return check_warden(error) && store_claim(agent->store, agent->pid_file, error);
+    if (!check_warden(error)) return false;
+    g_autoptr(GError) failure = NULL;
+    if (!store_claim(agent->store, agent->pid_file, &failure)) /* the children matter more */
+        g_warning("%s: going on without it", failure->message);
+    return true;
 }
 
 static void open_timers(struct agent *agent)
@@ -305,21 +309,19 @@ static void on_servers(const char *servers, void *data)
         g_warning("the servers are not kept why=%s", error->message);
 }
 
-/* The configured servers and the last known ones. For g_free. */
-static char *all_servers(const struct agent *agent)
+char *agent_all_servers(const struct agent_options *options)
 {
-    g_autofree char *kept = store_read_servers(agent->store, agent->options->servers);
-    g_autofree char *all =
-        kept != NULL ? g_strconcat(agent->options->servers, ",", kept, NULL) : NULL;
+    g_autofree char *kept = store_read_servers(options->data_dir, options->servers);
+    g_autofree char *all = kept != NULL ? g_strconcat(options->servers, ",", kept, NULL) : NULL;
     struct endpoints *endpoints = endpoints_new(all);
     bool good = endpoints != NULL;
     endpoints_free(endpoints);
-    return good ? g_steal_pointer(&all) : g_strdup(agent->options->servers);
+    return good ? g_steal_pointer(&all) : g_strdup(options->servers);
 }
 
 static bool open_session(struct agent *agent, GError **error)
 {
-    g_autofree char *servers = all_servers(agent);
+    g_autofree char *servers = agent_all_servers(agent->options);
     struct session_hooks hooks = {
         .data = agent,
         .describe = agent_describe,

@@ -107,6 +107,10 @@ bool agent_empty_leftovers(struct agent *agent);
  * fails. */
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error);
 void agent_close(struct agent *agent);
+/* The configured servers and the last known ones. For g_free. */
+char *agent_all_servers(const struct agent_options *options);
+void agent_describe_identity(Brood__AgentRegistration *registration,
+                             const struct identity *identity);
 /* After the warden's death: saves the lease for the next warden and kills leftover processes. */
 void agent_outlive_warden(struct agent *agent);
 

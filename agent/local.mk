@@ -8,6 +8,7 @@ agent_libagent_a_SOURCES = \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \
 	agent/process_owner.c agent/process_owner.h \
+	agent/reload_check.c \
 	agent/status_socket.c agent/status_socket.h \
 	agent/stop_signal.c agent/stop_signal.h \
 	agent/warden_events.c \

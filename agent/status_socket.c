@@ -8,7 +8,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define SOCKET_NAME "status.sock"
 #define CONNECTIONS_MAX 8 /* clients that do not read; a further one displaces the oldest */
 
 struct status_socket {
@@ -32,17 +31,16 @@ static void close_if_open(const int *fd)
 #define autoclose __attribute__((cleanup(close_if_open)))
 
 /* An address has at most 107 bytes, so it names the directory by a descriptor. */
-static struct sockaddr_un address_in(int directory)
+static struct sockaddr_un address_in(int directory, const char *name)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    g_snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" SOCKET_NAME,
-               directory);
+    g_snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", directory, name);
     return address;
 }
 
-static void *fail(GError **error, const char *action, const char *data_dir)
+static void *fail(GError **error, const char *action, const char *data_dir, const char *name)
 {
-    error_set(error, error_code_from_errno(errno), "%s %s/" SOCKET_NAME ": %s", action, data_dir,
+    error_set(error, error_code_from_errno(errno), "%s %s/%s: %s", action, data_dir, name,
               g_strerror(errno));
     return NULL;
 }
@@ -94,14 +92,14 @@ struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
                                          GError **error)
 {
     autoclose int directory = open(data_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return fail(error, "create", data_dir);
+    if (directory < 0) return fail(error, "create", data_dir, STATUS_SOCKET_NAME);
     autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    struct sockaddr_un address = address_in(directory);
+    struct sockaddr_un address = address_in(directory, STATUS_SOCKET_NAME);
     /* Nobody can connect before it listens, and by then the file has its mode. */
-    if (fd < 0 || (unlinkat(directory, SOCKET_NAME, 0) != 0 && errno != ENOENT) ||
+    if (fd < 0 || (unlinkat(directory, STATUS_SOCKET_NAME, 0) != 0 && errno != ENOENT) ||
         bind(fd, (struct sockaddr *)&address, sizeof address) != 0 ||
-        fchmodat(directory, SOCKET_NAME, 0600, 0) != 0)
-        return fail(error, "create", data_dir);
+        fchmodat(directory, STATUS_SOCKET_NAME, 0600, 0) != 0)
+        return fail(error, "create", data_dir, STATUS_SOCKET_NAME);
 
     struct status_socket *self = g_new0(struct status_socket, 1);
     self->describe = describe;
@@ -116,7 +114,7 @@ struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
     if (status == 0) return self;
     status_socket_close(self);
     errno = -status;
-    return fail(error, "listen on", data_dir);
+    return fail(error, "listen on", data_dir, STATUS_SOCKET_NAME);
 }
 
 static void on_listener_closed(uv_handle_t *listener)
@@ -134,24 +132,25 @@ void status_socket_close(struct status_socket *self)
 
 /* ---------------------------------------------------------------- the client */
 
-char *status_socket_read(const char *data_dir, unsigned timeout_ms, GError **error)
+char *status_socket_read(const char *data_dir, const char *name, unsigned timeout_ms,
+                         GError **error)
 {
     const struct timeval timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000};
     autoclose int directory = open(data_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return fail(error, "connect to", data_dir);
+    if (directory < 0) return fail(error, "connect to", data_dir, name);
     autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    struct sockaddr_un address = address_in(directory);
+    struct sockaddr_un address = address_in(directory, name);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) != 0 ||
         connect(fd, (struct sockaddr *)&address, sizeof address) != 0)
-        return fail(error, "connect to", data_dir);
+        return fail(error, "connect to", data_dir, name);
 
     g_autoptr(GString) text = g_string_new(NULL);
     char buffer[4096];
     for (ssize_t size; (size = read(fd, buffer, sizeof buffer)) != 0;) {
         if (size > 0) g_string_append_len(text, buffer, size);
         else if (errno == EAGAIN) errno = ETIMEDOUT;
-        if (size < 0 && errno != EINTR) return fail(error, "read from", data_dir);
+        if (size < 0 && errno != EINTR) return fail(error, "read from", data_dir, name);
     }
     return g_string_free(g_steal_pointer(&text), FALSE);
 }

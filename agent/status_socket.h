@@ -7,6 +7,8 @@
 #include <glib.h>
 #include <uv.h>
 
+#define STATUS_SOCKET_NAME "status.sock"
+
 /* Returns the text for one connection, for g_free. */
 typedef char *status_socket_describe(void *data);
 
@@ -18,7 +20,9 @@ struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
 /* `describe` is not called any more; the loop's next turn frees it. Accepts NULL. */
 void status_socket_close(struct status_socket *self);
 
-/* The client: returns the agent's text, for g_free. Blocks for up to `timeout_ms` in each step. */
-char *status_socket_read(const char *data_dir, unsigned timeout_ms, GError **error);
+/* The client of STATUS_SOCKET_NAME, or of the warden's WARDEN_RELOAD_SOCKET: returns the text, for
+ * g_free. Blocks for up to `timeout_ms` in each step. */
+char *status_socket_read(const char *data_dir, const char *name, unsigned timeout_ms,
+                         GError **error);
 
 #endif

@@ -8,7 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -91,6 +93,25 @@ void files_directory_id(char id[static 13])
     const uint64_t parts[2] = {status.st_dev, status.st_ino};
     uint64_t hash = hash_bytes(HASH_INIT, parts, sizeof parts);
     snprintf(id, 13, "%012llx", (unsigned long long)(hash >> 16));
+}
+
+int files_listen(const char *name)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int directory = open(data_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return -1;
+    /* An address has at most 107 bytes, so it names the directory by a descriptor. */
+    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", directory, name);
+    unlinkat(directory, name, 0);
+    int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    bool listens = listener >= 0 &&
+                   bind(listener, (struct sockaddr *)&address, sizeof address) == 0 &&
+                   fchmodat(directory, name, 0600, 0) == 0 && listen(listener, SOMAXCONN) == 0;
+    int saved = errno;
+    close(directory);
+    if (!listens && listener >= 0) close(listener);
+    errno = saved;
+    return listens ? listener : -1;
 }
 
 void files_close(void)

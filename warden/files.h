@@ -13,6 +13,9 @@ enum files_opened { FILES_OPEN, FILES_LOCKED, FILES_FAILED };
 enum files_opened files_open(const char *directory, const char *pid_file);
 /* An id for the directory, where none was given: 12 hexadecimal digits and a zero. */
 void files_directory_id(char id[static 13]);
+/* A non-blocking stream socket that listens at `name` in the directory, for its owner alone. -1
+ * with errno. */
+int files_listen(const char *name);
 /* Removes the pid file, but not the lock. */
 void files_close(void);
 

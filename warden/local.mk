@@ -13,6 +13,7 @@ WARDEN_SOURCES = base/log/log_format.c base/log/trace.c libbrood/notify.c libbro
 	warden/process.c warden/process.h \
 	warden/process_table.c warden/process_table.h \
 	warden/protocol.h \
+	warden/reload.c warden/reload.h \
 	warden/request_check.c warden/request_check.h \
 	warden/start.c warden/start.h \
 	warden/stop.c warden/stop.h \

@@ -12,6 +12,7 @@ enum loop_source {
     SOURCE_TIMER,
     SOURCE_AGENT,
     SOURCE_LEASE,
+    SOURCE_RELOAD,
     SOURCE_OUTCOME,
     SOURCE_EVENTS
 };

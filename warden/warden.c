@@ -17,8 +17,8 @@
  *
  * SIGTERM is a clean leave: the agent stops all children and sends WARDEN_SHUTDOWN. After 15
  * seconds and any delay that the agent has announced, or if the agent dies, the warden stops the
- * rest itself, each with its own time limit. SIGUSR1 restarts the agent from the program now
- * installed, and touches no child. */
+ * rest itself, each with its own time limit. SIGUSR1 replaces the agent by the program now
+ * installed, and touches no child (reload.c). */
 #include "base/files/descriptor_table.h"
 #include "base/log/trace.h"
 #include "libbrood/brood.h"
@@ -34,6 +34,7 @@
 #include "warden/loop.h"
 #include "warden/output_drain.h"
 #include "warden/process.h"
+#include "warden/reload.h"
 #include "warden/start.h"
 #include "warden/stop.h"
 #include "warden/warden_log.h"
@@ -50,6 +51,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#define EXTEND_EVERY_MS 5000
+#define EXTEND_NOTICE "EXTEND_TIMEOUT_USEC=30000000"
 #define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
 
@@ -63,11 +66,12 @@ struct options {
 
 static struct {
     int signals;
-    bool agent_agreed; /* it sent WARDEN_SHUTDOWN, so it has stopped the children */
-    bool may_retry;    /* an agent has worked before, so a leave may start one more */
-    bool leaving;      /* asked to by a signal or by the agent */
-    bool childless;    /* no process was live at the last deadline */
-    uint64_t leave_ms; /* the next deadline of the leave, or NEVER_MS */
+    bool agent_agreed;  /* it sent WARDEN_SHUTDOWN, so it has stopped the children */
+    bool may_retry;     /* an agent has worked before, so a leave may start one more */
+    bool leaving;       /* asked to by a signal or by the agent */
+    bool childless;     /* no process was live at the last deadline */
+    uint64_t extend_ms; /* when to extend the service manager's timeout again */
+    uint64_t leave_ms;  /* the next deadline of the leave, or NEVER_MS */
 } warden = {.signals = -1, .leave_ms = NEVER_MS};
 
 /* ---- leaving ---- */
@@ -94,7 +98,8 @@ static void leave(const char *why)
     warden.leaving = true;
     warden.childless = process_live_count() == 0;
     warden.leave_ms = clock_boot_ms() + LEAVE_AGENT_MS;
-    loop_wake_at(warden.leave_ms);
+    loop_wake_at(clock_boot_ms());
+    reload_close();
     worker_retire();
     start_refuse_all();
     if (!worker_is_alive()) leave_without_agent();
@@ -126,6 +131,26 @@ static void on_leave_limit(uint64_t now_ms)
     loop_wake_at(warden.leave_ms);
 }
 
+/* False once only processes that survive SIGKILL are left. */
+static bool leave_can_progress(void)
+{
+    TABLE_EACH (process)
+        if (process_is_live(process) && !process->kill_sent) return true;
+    return process_live_count() == 0 && warden.leave_ms != NEVER_MS;
+}
+
+/* systemd waits three times TimeoutStopSec= for an unkillable process. So the unit has a short one,
+ * and children get their time by extensions. */
+static void extend_stop_timeout(uint64_t now_ms)
+{
+    if (!warden.leaving) return;
+    if (now_ms >= warden.extend_ms) {
+        warden.extend_ms = now_ms + EXTEND_EVERY_MS;
+        if (leave_can_progress()) brood_notify(EXTEND_NOTICE);
+    }
+    loop_wake_at(warden.extend_ms);
+}
+
 /* ---- the agent's requests ---- */
 
 static void on_message(void *message, size_t size)
@@ -142,7 +167,9 @@ static void on_message(void *message, size_t size)
         signal_agent_to_leave();
     } else if (kind == WARDEN_SERVING) {
         warden.may_retry = true;
-        brood_notify("READY=1");
+        worker_on_serving();
+        if (!reload_is_replacing()) worker_keep_program();
+        brood_notify("READY=1\nSTATUS=");
     }
 }
 
@@ -180,10 +207,11 @@ static void on_end(const siginfo_t *ended)
     int signal = ended->si_code == CLD_EXITED ? 0 : ended->si_status;
     if (process_on_end(ended->si_pid, code, signal)) return;
     if (guardian_on_end(ended->si_pid) || output_on_end(ended->si_pid)) return;
+    if (reload_on_end(ended->si_pid, code, signal)) return;
     if (!worker_is(ended->si_pid)) return; /* an orphan of a child */
     if (link_is_open()) link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
-    worker_on_end(code, signal);
+    if (!worker_on_end(code, signal)) reload_on_agent_end(code, signal);
     if (warden.leaving && !warden.agent_agreed) leave_without_agent();
 }
 
@@ -206,9 +234,7 @@ static void on_signals(void)
         } else if (signals[i].ssi_signo == SIGUSR2) {
             trace_dump(SIGUSR2);
         } else if (signals[i].ssi_signo == SIGUSR1 || signals[i].ssi_signo == SIGHUP) {
-            log_info("%s: restarting the agent",
-                     signals[i].ssi_signo == SIGHUP ? "SIGHUP" : "SIGUSR1");
-            worker_signal(SIGKILL); /* the agent is built to survive a crash */
+            reload_request();
         } else {
             signal_agent_to_leave(); /* not the one that leave may start: it has no handler yet */
             leave(signals[i].ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
@@ -271,15 +297,21 @@ static void on_event(const struct epoll_event *event)
         output_on_tick(now_ms);
         process_on_tick(now_ms);
         worker_on_tick(now_ms);
+        reload_on_tick(now_ms);
         guardian_on_tick(now_ms);
         on_leave_limit(now_ms);
+        extend_stop_timeout(now_ms);
         watchdog_on_tick(now_ms, fence_has_unkillable());
         watchdog_set_lease(fence_lease_ms());
         if (link_is_open() && link_is_blocked()) link_flush();
         break;
     }
     case SOURCE_AGENT: on_agent(event->events); break;
-    case SOURCE_LEASE: worker_receive_lease(); break;
+    case SOURCE_LEASE:
+        worker_receive_lease();
+        reload_on_lease();
+        break;
+    case SOURCE_RELOAD: reload_on_client(); break;
     case SOURCE_OUTCOME:
         if (process != NULL) start_on_outcome(process, false);
         break;
@@ -416,6 +448,7 @@ int main(int argc, char **argv)
     fence_open(options.lease_ms);
     worker_open(options.worker);
     guardian_open(argv);
+    reload_open();
     worker_start();
     run();
     guardian_close();

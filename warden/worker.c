@@ -4,10 +4,14 @@
 #include "warden/loop.h"
 #include "warden/request_check.h"
 #include "warden/warden_log.h"
+#include <alloca.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -15,6 +19,7 @@
 #define DELAY_MAX_MS 2000
 #define LIVED_MS 10000 /* a run this long resets the back-off */
 #define EXIT_NO_WORKER 127
+#define KEPT_FD (WARDEN_LEASE_FD + 1) /* in the forked process, until its exec */
 
 static struct {
     char *const *arguments;
@@ -23,7 +28,10 @@ static struct {
     uint64_t started_ms, restart_ms;
     uint64_t delay_ms;
     bool retired;
-} worker;
+    bool served, renewed, restarting; /* of the present agent */
+    int kept;                         /* O_PATH; -1: no agent has served yet */
+    enum worker_program program;      /* of the present agent, or of the next */
+} worker = {.kept = -1};
 
 /* ---------------------------------------------------------------- the lease socket */
 
@@ -57,6 +65,7 @@ void worker_receive_lease(void)
                                 ? "it is too long"
                                 : request_check(&message, (size_t)size, NULL);
         if (fault == NULL && message.header.kind == WARDEN_LEASE) {
+            if (message.end_ms != fence_lease()->end_ms) worker.renewed = true;
             fence_set_lease(&message);
         } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
             log_warning("the agent hangs: it is killed, and another one started");
@@ -77,6 +86,26 @@ void worker_open(char *const *arguments)
     worker.restart_ms = NEVER_MS;
 }
 
+static void unblock_signals(void)
+{
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+}
+
+/* Returns if that is the installed program, which ps names better if it is run by its path. */
+static void run_kept(int kept)
+{
+    struct stat held, installed;
+    if (fstat(kept, &held) != 0 ||
+        (stat(worker.arguments[0], &installed) == 0 && held.st_dev == installed.st_dev &&
+         held.st_ino == installed.st_ino))
+        return;
+    log_info("%s has changed: the agent runs the previous program until a reload succeeds",
+             worker.arguments[0]);
+    fexecve(kept, worker.arguments, environ);
+}
+
 /* A session of its own, so that ctrl-C reaches the warden alone, which then signals the agent. It
  * must outlive the warden (it empties the leftover cgroups), so there is no death signal. */
 static _Noreturn void run(int socket, int lease)
@@ -85,15 +114,46 @@ static _Noreturn void run(int socket, int lease)
     /* Either may be in the other's place. */
     int moved = fcntl(socket, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
     int lease_moved = fcntl(lease, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
+    int kept_moved = fcntl(worker.kept, F_DUPFD_CLOEXEC, KEPT_FD + 1);
     dup2(moved, WARDEN_SOCKET_FD);
     dup2(lease_moved, WARDEN_LEASE_FD);
-    syscall(SYS_close_range, WARDEN_LEASE_FD + 1, ~0U, 0);
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
+    bool runs_kept = worker.program == WORKER_KEPT && dup3(kept_moved, KEPT_FD, O_CLOEXEC) >= 0;
+    syscall(SYS_close_range, runs_kept ? KEPT_FD + 1 : KEPT_FD, ~0U, 0);
+    unblock_signals();
+    if (runs_kept) run_kept(KEPT_FD);
     execvp(worker.arguments[0], worker.arguments);
     log_error("run the agent %s: %s", worker.arguments[0], log_why(errno));
     _exit(EXIT_NO_WORKER);
+}
+
+static _Noreturn void run_check(int output)
+{
+    size_t count = 0;
+    while (worker.arguments[count] != NULL)
+        count++;
+    char **arguments = alloca((count + 2) * sizeof *arguments);
+    memcpy(arguments, worker.arguments, count * sizeof *arguments);
+    arguments[count] = (char *)WARDEN_CHECK_OPTION;
+    arguments[count + 1] = NULL;
+    setsid();
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    dup2(output, STDOUT_FILENO);
+    dup2(output, STDERR_FILENO);
+    syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
+    unblock_signals();
+    execvp(arguments[0], arguments);
+    char text[LOG_LINE_SIZE];
+    snprintf(text, sizeof text, "run %s: %s", arguments[0], log_why(errno));
+    ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
+    (void)ignored;
+    _exit(EXIT_NO_WORKER);
+}
+
+pid_t worker_start_check(int output)
+{
+    pid_t pid = _Fork();
+    if (pid == 0) run_check(output);
+    return pid;
 }
 
 static bool open_sockets(int pair[2], int lease_pair[2])
@@ -152,7 +212,7 @@ bool worker_is(pid_t pid)
     return pid == worker.pid;
 }
 
-void worker_on_end(int code, int signal)
+bool worker_on_end(int code, int signal)
 {
     worker.pid = 0;
     worker_receive_lease(); /* apply its last renewal */
@@ -161,7 +221,43 @@ void worker_on_end(int code, int signal)
     log_info("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
              signal != 0 ? signal : code);
     if (clock_boot_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
-    start_later();
+    bool restarting = worker.restarting;
+    if (!restarting)
+        worker.program =
+            !worker.served && worker.program == WORKER_KEPT ? WORKER_INSTALLED : WORKER_KEPT;
+    worker.served = worker.renewed = worker.restarting = false;
+    if (restarting && !worker.retired) worker_start();
+    else start_later();
+    return restarting;
+}
+
+void worker_on_serving(void)
+{
+    worker.served = true;
+}
+
+void worker_restart(enum worker_program program)
+{
+    worker.program = program;
+    worker.delay_ms = DELAY_MIN_MS;
+    worker.restarting = worker_is_alive();
+    if (worker.restarting) worker_signal(SIGKILL); /* the agent is built to survive a crash */
+    else worker_start();
+}
+
+bool worker_has_renewed(void)
+{
+    return worker.renewed && !worker.restarting;
+}
+
+void worker_keep_program(void)
+{
+    char path[32];
+    snprintf(path, sizeof path, "/proc/%d/exe", (int)worker.pid);
+    int program = worker.restarting ? -1 : open(path, O_PATH | O_CLOEXEC);
+    if (program < 0) return;
+    if (worker.kept >= 0) close(worker.kept);
+    worker.kept = program;
 }
 
 void worker_on_tick(uint64_t now_ms)

@@ -1,4 +1,8 @@
-/* worker.h — the agent's process: started, and started again when it dies. */
+/* worker.h — the agent's process: started, and started again when it dies.
+ *
+ * The warden holds the program of the last agent that worked open, and restarts that one. So a
+ * broken or missing file does no harm, and only a reload (reload.h) changes the program. If an
+ * agent ends before it serves, the next start tries the other program. */
 #ifndef BROOD_WARDEN_WORKER_H
 #define BROOD_WARDEN_WORKER_H
 
@@ -15,12 +19,26 @@ void worker_start(void);
  * or unread messages. */
 void worker_receive_lease(void);
 bool worker_is(pid_t pid);
-/* It was reaped: its next start is set for a little later. */
-void worker_on_end(int code, int signal);
+/* It was reaped: schedules its next start. Returns whether worker_restart has ended it. */
+bool worker_on_end(int code, int signal);
+/* It has sent WARDEN_SERVING. */
+void worker_on_serving(void);
 void worker_on_tick(uint64_t now_ms);
 bool worker_is_alive(void);
 /* Does nothing when it is not alive. */
 void worker_signal(int number);
+
+enum worker_program { WORKER_KEPT, WORKER_INSTALLED };
+/* Kills it, and starts `program` as soon as it has ended. */
+void worker_restart(enum worker_program program);
+/* Whether the present agent has changed the end of the lease, and is not being restarted. */
+bool worker_has_renewed(void);
+/* Makes the present agent's program WORKER_KEPT. */
+void worker_keep_program(void);
+/* Runs the installed program with WARDEN_CHECK_OPTION, in a session of its own, with `output` as
+ * its stdout and stderr. Returns the pid, or -1 with errno. */
+pid_t worker_start_check(int output);
+
 /* From now on it is not started again. */
 void worker_retire(void);
 

@@ -75,14 +75,14 @@ static bool read_place(struct identity *identity, const char *path, struct place
     return !identity->was_copied;
 }
 
-static bool open_id(struct identity *identity, const char *directory, GError **error)
+static bool read_id(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "agent-id", NULL);
     struct place place;
     if (read_place(identity, path, &place)) {
         identity->id = g_strdup(place.id);
         identity->same_boot = strcmp(place.boot_id, identity->boot_id) == 0;
-        return identity->same_boot || write_place(identity, path, error);
+        return true;
     }
     identity->is_new = true;
     identity->id = random_id_new(error);
@@ -91,22 +91,32 @@ static bool open_id(struct identity *identity, const char *directory, GError **e
 
 /* ---------------------------------------------------------------- its starts */
 
-static bool open_instance(struct identity *identity, const char *directory, GError **error)
+static bool read_instances(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "instances", NULL);
     g_autofree char *text = identity->is_new ? NULL : small_file_read(path, NULL);
     g_auto(GStrv) lines = g_strsplit(text != NULL ? text : "", "\n", LIMIT_AGENT_STARTS + 1);
     identity->former = g_ptr_array_new_with_free_func(g_free);
     identity->instance = random_id_new(error);
-    if (identity->instance == NULL) return false;
-    g_autoptr(GString) kept = g_string_new(identity->instance);
-    for (size_t i = 0; lines[i] != NULL && i < LIMIT_AGENT_STARTS; i++) {
-        if (strlen(lines[i]) != ID_SIZE) continue;
-        g_ptr_array_add(identity->former, g_strdup(lines[i]));
-        g_string_append_printf(kept, "\n%s", lines[i]);
-    }
-    g_string_append_c(kept, '\n');
-    return small_file_replace(path, kept->str, kept->len, error);
+    for (size_t i = 0; lines[i] != NULL && i < LIMIT_AGENT_STARTS; i++)
+        if (strlen(lines[i]) == ID_SIZE) g_ptr_array_add(identity->former, g_strdup(lines[i]));
+    return identity->instance != NULL;
+}
+
+static bool write_instances(struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "instances", NULL);
+    g_autoptr(GString) text = g_string_new(identity->instance);
+    for (guint i = 0; i < identity->former->len; i++)
+        g_string_append_printf(text, "\n%s", (char *)g_ptr_array_index(identity->former, i));
+    g_string_append_c(text, '\n');
+    if (!identity->same_boot || identity->former->len == 0)
+        return small_file_replace(path, text->str, text->len, error);
+    if (small_file_replace(path, text->str, text->len, NULL)) return true;
+    /* The servers would refuse the successor of an instance that is not in the file. */
+    g_free(identity->instance);
+    identity->instance = g_ptr_array_steal_index(identity->former, 0);
+    return true;
 }
 
 /* ---------------------------------------------------------------- its cluster */
@@ -131,13 +141,21 @@ bool identity_save_cluster(const char *directory, const char *cluster_id, GError
 
 /* ---------------------------------------------------------------- opening and closing */
 
-bool identity_open(struct identity *identity, const char *directory, GError **error)
+bool identity_read(struct identity *identity, const char *directory, GError **error)
 {
     *identity = (struct identity){.machine = machine_digest(),
                                   .boot_id = small_file_read(BOOT_ID_FILE, NULL)};
     if (identity->boot_id == NULL) return fail_errno(error, "read", BOOT_ID_FILE);
-    return read_cluster(identity, directory, error) && open_id(identity, directory, error) &&
-           open_instance(identity, directory, error);
+    return read_cluster(identity, directory, error) && read_id(identity, directory, error) &&
+           read_instances(identity, directory, error);
+}
+
+bool identity_open(struct identity *identity, const char *directory, GError **error)
+{
+    g_autofree char *path = g_build_filename(directory, "agent-id", NULL);
+    return identity_read(identity, directory, error) &&
+           (identity->is_new || identity->same_boot || write_place(identity, path, error)) &&
+           write_instances(identity, directory, error);
 }
 
 bool identity_settle(const struct identity *identity, const char *directory, GError **error)

@@ -22,7 +22,11 @@ struct identity {
     bool same_boot;    /* the last start was on this boot */
 };
 
-/* Reads and makes what is missing, in a directory that exists. */
+/* What a start in this directory would have, without writing anything. Close it also on an error.
+ */
+bool identity_read(struct identity *identity, const char *directory, GError **error);
+/* The same, and records the start. If that fails, as on a full disk, a restart within one boot goes
+ * on as the previous instance. */
 bool identity_open(struct identity *identity, const char *directory, GError **error);
 /* Stores a new id. Call it after removing the other agent's records. */
 bool identity_settle(const struct identity *identity, const char *directory, GError **error);

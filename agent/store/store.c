@@ -121,7 +121,9 @@ bool store_claim(struct store *store, const char *pid_file, GError **error)
 {
     g_autofree char *text = g_strdup_printf("%d\n", (int)getpid());
     store->pid_file = g_strdup(pid_file);
-    return small_file_replace(pid_file, text, strlen(text), error);
+    if (small_file_replace(pid_file, text, strlen(text), error)) return true;
+    unlink(pid_file);
+    return false;
 }
 
 static bool check_claim(const struct store *store, GError **error)
@@ -298,9 +300,9 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
     return record_file_each(store->records, read_record, &reader, error);
 }
 
-char *store_read_servers(const struct store *store, const char *given)
+char *store_read_servers(const char *directory, const char *given)
 {
-    g_autofree char *path = g_build_filename(store->directory, "servers", NULL);
+    g_autofree char *path = g_build_filename(directory, "servers", NULL);
     g_autofree char *text = small_file_read(path, NULL);
     char *end = text != NULL ? strchr(text, '\n') : NULL;
     if (end == NULL) return NULL;

@@ -27,7 +27,7 @@ void store_close(struct store *store);
 const struct identity *store_identity(const struct store *store);
 /* Writes our pid to `pid_file`. The directory's lock is the warden's, so once
  * that has died, every write fails unless the file still names us: an agent that was paused must
- * not write over its successor. */
+ * not write over its successor. After an error there is no such file. */
 bool store_claim(struct store *store, const char *pid_file, GError **error);
 
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
@@ -59,6 +59,6 @@ bool store_take_lease(struct store *store, struct warden_lease *lease);
  * `given`: they might belong to another cluster. */
 bool store_save_servers(struct store *store, const char *given, const char *servers,
                         GError **error);
-char *store_read_servers(const struct store *store, const char *given);
+char *store_read_servers(const char *directory, const char *given);
 
 #endif

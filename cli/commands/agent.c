@@ -2,6 +2,7 @@
 #include "config.h"
 
 #include "agent/agent.h"
+#include "agent/status_socket.h"
 #include "base/address.h"
 #include "base/error.h"
 #include "base/files/new_file.h"
@@ -13,6 +14,7 @@
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
+#include "warden/protocol.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -20,6 +22,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define RELOAD_TIMEOUT_MS 80000       /* for two reloads; less than systemd waits */
 #define STOP_WITHIN_DEFAULT_MS 600000 /* the most that databases need */
 
 static struct {
@@ -366,6 +369,8 @@ static bool make_warden_arguments(char ***arguments)
         command_fail(EXIT_FAILED, "%s", error->message);
         return false;
     }
+    /* The warden may have restarted a program whose file was replaced. */
+    if (g_str_has_suffix(program, " (deleted)")) *strrchr(program, ' ') = '\0';
     *arguments = warden_arguments(warden, program);
     return true;
 }
@@ -414,6 +419,58 @@ const struct command agent_command = {
     .run = run_agent,
 };
 
+static int run_agent_reload(const struct invocation *call)
+{
+    (void)call;
+    /* Settings that the next start would refuse are best reported now. */
+    if (options.servers != NULL && !check_options()) return EXIT_USAGE;
+    if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
+    g_autoptr(GError) error = NULL;
+    g_autofree char *response =
+        status_socket_read(options.data_dir, WARDEN_RELOAD_SOCKET, RELOAD_TIMEOUT_MS, &error);
+    if (response == NULL) {
+        return command_fail(EXIT_FAILED,
+                            "%s; the warden is not running or does not respond, or this is not its "
+                            "user or its --data-dir",
+                            error->message);
+    }
+    if (strcmp(response, WARDEN_RELOAD_DONE) != 0)
+        return command_fail(EXIT_FAILED, "reload failed: %s",
+                            *response != '\0' ? response : "the warden has ended");
+    puts("the agent runs the installed program, with the settings that it was started with");
+    return EXIT_DONE;
+}
+
+const struct command agent_reload_command = {
+    .name = "agent reload",
+    .summary = "Replace this node's agent by the installed program",
+    .usage = "--data-dir DIR | --config FILE",
+    .description =
+        "Replaces the running agent by the program that is installed now. The children\n"
+        "keep running. The new program first checks that it could serve; if it could not,\n"
+        "the running agent stays, and this command fails with the reason.\n\n"
+        "It accepts the options of 'brood agent' in order to find the data directory. It\n"
+        "does not apply them: changed settings need a restart.",
+    .options = {agent_options},
+    .api = API_NONE,
+    .has_config_file = true,
+    .run = run_agent_reload,
+};
+
+static bool only_checks;
+
+static const struct cli_option worker_options[] = {
+    {"check", 0, OPTION_SWITCH(&only_checks), "Only check that this agent could serve"},
+    {0},
+};
+
+static int check_worker(const struct agent_options *settings)
+{
+    g_autoptr(GError) error = NULL;
+    return agent_check(settings, &error) ? WARDEN_CHECK_PASSED
+                                         : command_fail(EXIT_FAILED, "%s", error->message);
+}
+
 static int run_agent_worker(const struct invocation *call)
 {
     (void)call;
@@ -440,7 +497,9 @@ static int run_agent_worker(const struct invocation *call)
                                      .token = token,
                                      .pid_file = options.agent_pid_file,
                                      .warden_argv = warden};
-    int exit_code = open_tls(&settings.tls) ? agent_main(&settings) : EXIT_FAILED;
+    int exit_code = EXIT_FAILED;
+    if (open_tls(&settings.tls))
+        exit_code = only_checks ? check_worker(&settings) : agent_main(&settings);
     tls_watch_close(settings.tls);
     g_strfreev(warden);
     return exit_code;
@@ -450,7 +509,7 @@ const struct command agent_worker_command = {
     .name = "agent-worker",
     .usage = "--servers URL[,URL] --data-dir DIR [OPTION...]",
     .description = "The agent proper. The warden starts it with the options of 'brood agent'.",
-    .options = {agent_options},
+    .options = {agent_options, worker_options},
     .api = API_NONE,
     .has_config_file = true,
     .run = run_agent_worker,

@@ -100,8 +100,8 @@ static int run_agent_status(const struct invocation *call)
 {
     (void)call;
     g_autoptr(GError) error = NULL;
-    g_autofree char *text =
-        status_socket_read(data_dir != NULL ? data_dir : DATA_DIR_DEFAULT, TIMEOUT_MS, &error);
+    g_autofree char *text = status_socket_read(data_dir != NULL ? data_dir : DATA_DIR_DEFAULT,
+                                               STATUS_SOCKET_NAME, TIMEOUT_MS, &error);
     if (text == NULL) {
         return command_fail(EXIT_FAILED,
                             "%s; the agent is not running or does not respond, or this is not its "

@@ -169,9 +169,9 @@ bool store_save_servers(struct store *store, const char *given, const char *serv
     return true;
 }
 
-char *store_read_servers(const struct store *store, const char *given)
+char *store_read_servers(const char *directory, const char *given)
 {
-    (void)store;
+    (void)directory;
     (void)given;
     return NULL;
 }

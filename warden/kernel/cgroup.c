@@ -1,4 +1,5 @@
 #include "warden/kernel/cgroup.h"
+#include "libbrood/brood.h"
 #include "warden/kernel/kernel_files.h"
 #include "warden/kernel/own_cgroup.h"
 #include "warden/kernel/spawn.h"
@@ -124,8 +125,11 @@ static bool kill_and_wait(const char *path, int watch, int interrupt, cgroup_wai
         on_wait(cgroup_has_fenced(AT_FDCWD, path));
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
-        if (poll(polled, 2, CLEAR_POLL_MS) == 0 && polls % CLEAR_WARNING_POLLS == 0)
+        if (poll(polled, 2, CLEAR_POLL_MS) == 0 && polls % CLEAR_WARNING_POLLS == 0) {
             log_warning("waiting still for the processes in %s to die", path);
+            /* Otherwise systemd would time the start out, again and again. */
+            brood_notify("READY=1\nSTATUS=Waiting for unkillable processes of the previous run");
+        }
         if (polled[1].revents != 0) return false;
     }
     on_wait(false);

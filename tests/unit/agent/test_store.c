@@ -208,10 +208,10 @@ static void copy_file(const char *to, const char *name)
 
 START_TEST(the_servers_are_known_at_the_next_start)
 {
-    ck_assert_ptr_null(store_read_servers(store, "10.0.0.1:4700"));
+    ck_assert_ptr_null(store_read_servers(directory, "10.0.0.1:4700"));
     ck_assert(store_save_servers(store, "10.0.0.1:4700", "10.0.0.2:4700,10.0.0.3:4700", NULL));
     open_again();
-    g_autofree char *servers = store_read_servers(store, "10.0.0.1:4700");
+    g_autofree char *servers = store_read_servers(directory, "10.0.0.1:4700");
     ck_assert_str_eq(servers, "10.0.0.2:4700,10.0.0.3:4700");
 }
 END_TEST
@@ -221,7 +221,7 @@ START_TEST(the_servers_are_forgotten_by_who_is_given_others)
 {
     ck_assert(store_save_servers(store, "10.0.0.1:4700", "10.0.0.2:4700", NULL));
     open_again();
-    ck_assert_ptr_null(store_read_servers(store, "10.9.0.1:4700"));
+    ck_assert_ptr_null(store_read_servers(directory, "10.9.0.1:4700"));
 }
 END_TEST
 

@@ -1,0 +1,121 @@
+/* reload_check.c — tries what a new agent needs, while the running one still has the node. */
+#include "agent/agent_internal.h"
+#include "agent/session/request_slot.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/fail_errno.h"
+#include "base/files/small_file.h"
+#include "base/message.h"
+#include "http/serve/listener.h"
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#define REQUEST_TIMEOUT_MS 2000
+#define SERVERS_MS 5000 /* for an election, and to get past servers that do not respond */
+
+/* An agent runs on a full disk, so a failed write is no reason to refuse. On a stalled disk the
+ * write hangs, as the new agent would, and the warden gives up. */
+static bool check_directory(const char *directory, GError **error)
+{
+    g_autofree char *probe = g_build_filename(directory, "reload.probe", NULL);
+    g_autofree char *logs = g_build_filename(directory, "logs", NULL);
+    g_autofree char *records = g_build_filename(directory, "children.records", NULL);
+    if (small_file_replace(probe, "", 0, NULL)) unlink(probe);
+    if (g_mkdir_with_parents(logs, 0700) != 0) return fail_errno(error, "make directory", logs);
+    int file = open(records, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (file < 0) return fail_errno(error, "open", records);
+    close(file);
+    return true;
+}
+
+/* The machine may have lost the address. The port is the running agent's, so any other will do. */
+static bool check_address(const char *http, GError **error)
+{
+    const char *port = http != NULL ? strrchr(http, ':') : NULL;
+    if (port == NULL) return true;
+    g_autofree char *any_port = g_strdup_printf("%.*s:0", (int)(port - http), http);
+    int socket;
+    unsigned chosen;
+    if (!listener_open(any_port, &socket, 1, &chosen, error)) return false;
+    close(socket);
+    return true;
+}
+
+/* ---------------------------------------------------------------- the servers */
+
+struct dry_run {
+    struct request_slot slot;
+    Brood__AgentRegistration *registration;
+    uint64_t deadline_ms;
+    bool finished;
+    GError *error; /* of the last response */
+};
+
+static void send_registration(void *data)
+{
+    struct request_slot *slot = data;
+    const struct dry_run *run = slot->owner;
+    request_slot_send(slot, "PUT", "?dry_run", &run->registration->base, REQUEST_TIMEOUT_MS);
+}
+
+static void on_response(struct request_slot *slot, struct call_response *response)
+{
+    struct dry_run *run = slot->owner;
+    g_clear_error(&run->error);
+    run->finished = response->status == 204;
+    if (run->finished) return;
+    g_autofree char *why = request_slot_describe_error(response);
+    error_set(&run->error, ERROR_FAILED, "a new agent could not register: %s: %s", response->server,
+              why);
+    uint64_t wait_ms = endpoints_failed(slot->endpoints);
+    run->finished = clock_boot_ms() + wait_ms >= run->deadline_ms;
+    if (!run->finished) request_slot_schedule(slot, wait_ms);
+}
+
+/* Only a leader can confirm the credentials, so this fails during an outage of the servers. */
+static bool check_registration(uv_loop_t *loop, const struct agent_options *options,
+                               const struct identity *identity, GError **error)
+{
+    struct client *client = client_open(loop, error);
+    if (client == NULL) return false;
+    client_set_tls(client, options->tls);
+    client_set_token(client, options->token);
+    g_autofree char *servers = agent_all_servers(options);
+    struct dry_run run = {.slot = {.owner = &run,
+                                   .client = client,
+                                   .node = options->name,
+                                   .cluster_id = identity->cluster_id,
+                                   .endpoints = endpoints_new(servers),
+                                   .send = send_registration,
+                                   .done = on_response},
+                          .registration = message_new(&brood__agent_registration__descriptor),
+                          .deadline_ms = clock_boot_ms() + SERVERS_MS};
+    agent_describe_identity(run.registration, identity);
+    request_slot_open(&run.slot, loop);
+    request_slot_schedule(&run.slot, 0);
+    while (!run.finished)
+        uv_run(loop, UV_RUN_ONCE);
+    request_slot_close(&run.slot);
+    client_close(client, NULL, NULL);
+    uv_run(loop, UV_RUN_DEFAULT);
+    endpoints_free(run.slot.endpoints);
+    message_free(run.registration);
+    if (run.error == NULL) return true;
+    g_propagate_error(error, run.error);
+    return false;
+}
+
+bool agent_check(const struct agent_options *options, GError **error)
+{
+    struct identity identity;
+    uv_loop_t loop;
+    uv_loop_init(&loop);
+    bool passed = identity_read(&identity, options->data_dir, error) &&
+                  check_directory(options->data_dir, error) &&
+                  check_address(options->http, error) &&
+                  check_registration(&loop, options, &identity, error);
+    identity_close(&identity);
+    uv_loop_close(&loop);
+    return passed;
+}

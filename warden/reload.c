@@ -1,0 +1,197 @@
+#include "warden/reload.h"
+#include "warden/fence.h"
+#include "warden/files.h"
+#include "warden/loop.h"
+#include "warden/warden_log.h"
+#include "warden/worker.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define CHECK_MS 15000
+#define RENEW_MIN_MS 2000
+#define RENEW_MAX_MS 15000
+#define REASON_SIZE 400 /* fits a line of the log */
+#define KEPT "the running agent is kept"
+#define RESTORED "the previous program is started again"
+
+enum stage { IDLE, CHECKING, REPLACING, CLOSED };
+
+static struct {
+    enum stage stage;
+    int listener, client; /* -1: there is none */
+    bool signalled;       /* a request by signal waits */
+    pid_t check;          /* while CHECKING */
+    int output;           /* likewise: the read end of its stdout and stderr */
+    uint64_t deadline_ms; /* of the stage */
+} reload = {.listener = -1, .client = -1};
+
+static void respond(const char *text)
+{
+    if (reload.client < 0) return;
+    send(reload.client, text, strlen(text), MSG_DONTWAIT | MSG_NOSIGNAL);
+    close(reload.client);
+    reload.client = -1;
+}
+
+/* Returns to IDLE. The next request begins at the next tick. */
+static void finish(const char *response)
+{
+    respond(response);
+    reload.stage = IDLE;
+    loop_wake_at(clock_boot_ms());
+}
+
+static void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+static void fail(const char *format, ...)
+{
+    char text[LOG_LINE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    log_error("reload failed: %s", text);
+    finish(text);
+}
+
+static void enter(enum stage stage, uint64_t limit_ms)
+{
+    reload.stage = stage;
+    reload.deadline_ms = clock_boot_ms() + limit_ms;
+    loop_wake_at(reload.deadline_ms);
+}
+
+/* ---------------------------------------------------------------- the check */
+
+static bool start_check(void)
+{
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return false;
+    reload.check = worker_start_check(ends[1]);
+    reload.output = ends[0];
+    int saved = errno;
+    close(ends[1]);
+    if (reload.check < 0) close(ends[0]);
+    errno = saved;
+    return reload.check > 0;
+}
+
+/* It is reaped later, as any orphan. */
+static void abandon_check(void)
+{
+    kill(-reload.check, SIGKILL);
+    kill(reload.check, SIGKILL); /* it may not have its own group yet */
+    close(reload.output);
+}
+
+static void begin_next(void)
+{
+    if (reload.stage != IDLE) return;
+    if (reload.listener >= 0) reload.client = accept4(reload.listener, NULL, NULL, SOCK_CLOEXEC);
+    if (reload.client < 0 && !reload.signalled) return;
+    reload.signalled = false;
+    log_info("reload: checking the installed program");
+    if (start_check()) enter(CHECKING, CHECK_MS);
+    else fail(KEPT ": start the check: %s", log_why(errno));
+}
+
+/* ---------------------------------------------------------------- the replacement */
+
+/* The other half of the lease is for the previous program, if it is needed again. */
+static uint64_t renewal_limit_ms(void)
+{
+    uint64_t now_ms = clock_boot_ms(), end_ms = fence_lease()->end_ms;
+    if (end_ms <= now_ms) return RENEW_MAX_MS;
+    uint64_t half_ms = (end_ms - now_ms) / 2;
+    return half_ms < RENEW_MIN_MS ? RENEW_MIN_MS : half_ms > RENEW_MAX_MS ? RENEW_MAX_MS : half_ms;
+}
+
+bool reload_on_end(pid_t pid, int code, int signal)
+{
+    if (reload.stage != CHECKING || pid != reload.check) return false;
+    char reason[REASON_SIZE];
+    ssize_t size = read(reload.output, reason, sizeof reason);
+    close(reload.output);
+    while (size > 0 && reason[size - 1] == '\n')
+        size--;
+    if (code == WARDEN_CHECK_PASSED) {
+        log_info("reload: replacing the agent");
+        enter(REPLACING, renewal_limit_ms());
+        worker_restart(WORKER_INSTALLED);
+    } else if (size > 0) {
+        fail(KEPT ": %.*s", (int)size, reason);
+    } else {
+        fail(KEPT ": the installed program ended %s %d without passing its check",
+             signal != 0 ? "by signal" : "with code", signal != 0 ? signal : code);
+    }
+    return true;
+}
+
+void reload_on_agent_end(int code, int signal)
+{
+    if (reload.stage != REPLACING) return;
+    fail(RESTORED ": the new agent ended %s %d", signal != 0 ? "by signal" : "with code",
+         signal != 0 ? signal : code);
+}
+
+void reload_on_lease(void)
+{
+    if (reload.stage != REPLACING || !worker_has_renewed()) return;
+    worker_keep_program();
+    log_info("reload: done");
+    finish(WARDEN_RELOAD_DONE);
+}
+
+void reload_on_tick(uint64_t now_ms)
+{
+    if (reload.stage == IDLE || reload.stage == CLOSED) {
+        begin_next();
+    } else if (now_ms < reload.deadline_ms) {
+        loop_wake_at(reload.deadline_ms);
+    } else if (reload.stage == CHECKING) {
+        abandon_check();
+        fail(KEPT ": the installed program did not finish its check within %d s", CHECK_MS / 1000);
+    } else {
+        worker_restart(WORKER_KEPT);
+        fail(RESTORED ": the new agent did not renew the lease in time");
+    }
+}
+
+/* ---------------------------------------------------------------- requests */
+
+void reload_request(void)
+{
+    reload.signalled = true;
+    begin_next();
+}
+
+void reload_on_client(void)
+{
+    begin_next();
+}
+
+bool reload_is_replacing(void)
+{
+    return reload.stage == REPLACING;
+}
+
+/* Edge-triggered, because clients wait in the socket's queue while a reload is under way. */
+void reload_open(void)
+{
+    reload.listener = files_listen(WARDEN_RELOAD_SOCKET);
+    if (reload.listener < 0 || !loop_add(reload.listener, EPOLLIN | EPOLLET, SOURCE_RELOAD, 0))
+        log_warning("'brood agent reload' will not work: %s", log_why(errno));
+}
+
+void reload_close(void)
+{
+    if (reload.stage == CHECKING) abandon_check();
+    if (reload.stage == CHECKING || reload.stage == REPLACING) fail("the node is shutting down");
+    reload.stage = CLOSED;
+    if (reload.listener >= 0) close(reload.listener);
+    reload.listener = -1;
+}
