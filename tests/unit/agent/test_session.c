@@ -62,7 +62,8 @@ static struct fake_response register_node(struct control_plane *p)
     p->registrations += 1;
     p->session += 10;
     return respond_with(200,
-                        "{\"session\":%u,\"index\":5,\"lease_ms\":%u,\"kill_budget_ms\":500,"
+                        "{\"cluster_id\":\"c1\","
+                        "\"session\":%u,\"index\":5,\"lease_ms\":%u,\"kill_budget_ms\":500,"
                         "\"servers\":[\"%s\"%s%s%s],\"adopt\":[],\"kill\":[]}",
                         p->session, lease_ms, fake_server_address(p->server), p->other ? ",\"" : "",
                         p->other ? p->other : "", p->other ? "\"" : "");
@@ -80,7 +81,9 @@ static struct fake_response renew(struct control_plane *p, const char *body)
     if (p->first_renewal_ms == 0) p->first_renewal_ms = clock_boot_ms();
     says_pending = strstr(body, "\"reports_pending\":true") != NULL;
     wait_while(&p->holds_renewals);
-    if (refuses(p, p->lease_status)) return respond_with(p->lease_status, "{}");
+    unsigned status = p->lease_status;
+    if (refuses(p, status))
+        return respond_with(status, "{%s}", status == 421 ? "\"code\":\"wrong_cluster\"" : "");
     p->renewals += 1;
     unsigned ms = lease_ms;
     g_autofree char *known = g_strdup_printf("\"terms_version\":%u,", ms);
@@ -182,6 +185,12 @@ static void on_announced(void *data)
     g_string_append(hook_log, "announced; ");
 }
 
+static void on_wrong_cluster(void *data)
+{
+    (void)data;
+    g_string_append(hook_log, "wrong cluster; ");
+}
+
 static char *known_servers;
 
 static void on_servers(const char *servers, void *data)
@@ -196,13 +205,13 @@ static void on_servers(const char *servers, void *data)
 static void open_session(const char *servers)
 {
     struct session_hooks hooks = {
-        NULL,           describe, on_registered, on_lease,        on_assignments,
-        on_ended_known, on_left,  on_servers,    warden_has_read, on_announced};
+        NULL,    describe,   on_registered,   on_lease,     on_assignments,  on_ended_known,
+        on_left, on_servers, warden_has_read, on_announced, on_wrong_cluster};
     session =
         session_open(&loop, servers, NULL, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
-    session_start(session, &(struct warden_lease){.end_ms = 0}, listen, NULL);
+    session_start(session, NULL, &(struct warden_lease){.end_ms = 0}, listen, NULL);
 }
 
 static void set_up(void)
@@ -270,6 +279,22 @@ START_TEST(it_registers_renews_and_fetches)
     UNTIL(plane.renewals >= 7); /* at once, to acknowledge the terms, and then every T/20 */
     ck_assert_uint_ge(clock_boot_ms() - before_ms, 3 * 4000 / 20);
     ck_assert_ptr_nonnull(strstr(known_servers, "127.0.0.1:")); /* to be kept for its next start */
+}
+END_TEST
+
+START_TEST(a_server_of_another_cluster_does_not_end_the_session)
+{
+    open_session(fake_server_address(plane.server));
+    UNTIL(lease_end_ms != 0);
+    ck_assert_str_eq(session_cluster_id(session), "c1");
+    plane.lease_status = 421;
+    plane.refusals = UINT_MAX;
+    UNTIL(logged("wrong cluster"));
+    ck_assert_ptr_nonnull(
+        strstr(session_wrong_cluster(session), fake_server_address(plane.server)));
+    plane.lease_status = 0;
+    UNTIL(session_wrong_cluster(session) == NULL);
+    ck_assert_uint_eq(plane.registrations, 1);
 }
 END_TEST
 
@@ -643,6 +668,7 @@ Suite *suite_session(void)
     tcase_set_timeout(servers, 60);
     tcase_add_checked_fixture(servers, set_up, tear_down);
     tcase_add_test(servers, it_registers_renews_and_fetches);
+    tcase_add_test(servers, a_server_of_another_cluster_does_not_end_the_session);
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
     tcase_add_test(servers, the_first_request_still_counts_after_the_second_has_left);
     tcase_add_test(servers, new_terms_shorten_the_lease);

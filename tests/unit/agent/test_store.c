@@ -225,6 +225,31 @@ START_TEST(the_servers_are_forgotten_by_who_is_given_others)
 }
 END_TEST
 
+START_TEST(the_cluster_is_remembered_and_a_damaged_file_is_an_error)
+{
+    ck_assert_ptr_null(store_identity(store)->cluster_id);
+    ck_assert(identity_save_cluster(directory, "c1", NULL));
+    open_again();
+    ck_assert_str_eq(store_identity(store)->cluster_id, "c1");
+    ck_assert(identity_save_cluster(directory, "", NULL));
+    ck_assert_ptr_null(store_open(directory, NULL, NULL));
+}
+END_TEST
+
+START_TEST(a_start_that_cannot_be_recorded_continues_the_previous_instance)
+{
+    g_autofree char *first = g_strdup(store_identity(store)->instance);
+    g_autofree char *obstacle = g_build_filename(directory, "instances.new", NULL);
+    ck_assert_int_eq(g_mkdir_with_parents(obstacle, 0700), 0);
+    open_again();
+    ck_assert_str_eq(store_identity(store)->instance, first);
+    ck_assert_int_eq(rmdir(obstacle), 0);
+    open_again();
+    ck_assert_str_ne(store_identity(store)->instance, first);
+    ck_assert_str_eq(g_ptr_array_index(store_identity(store)->former, 0), first);
+}
+END_TEST
+
 /* It must not take itself for the first one, whose children and lease go on elsewhere. */
 START_TEST(a_copied_directory_is_another_agent)
 {
@@ -428,6 +453,8 @@ Suite *suite_store(void)
     tcase_add_test(records, the_servers_are_known_at_the_next_start);
     tcase_add_test(records, the_servers_are_forgotten_by_who_is_given_others);
     tcase_add_test(records, a_copied_directory_is_another_agent);
+    tcase_add_test(records, the_cluster_is_remembered_and_a_damaged_file_is_an_error);
+    tcase_add_test(records, a_start_that_cannot_be_recorded_continues_the_previous_instance);
     tcase_add_test(records, a_full_disk_keeps_what_it_has);
     tcase_add_test(records, an_end_is_noted_on_a_full_disk_and_keeps_its_incarnation);
     tcase_add_test(records, a_file_that_cannot_be_written_anew_stays);

@@ -1,3 +1,4 @@
+#include "http/auth/foreign_agents.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -238,6 +239,54 @@ START_TEST(a_mass_placement_holds_back_only_new_children)
 }
 END_TEST
 
+START_TEST(an_agent_of_another_cluster_is_refused_on_every_route)
+{
+    static const char *const requests[][3] = {
+        {"PUT", "/v1/agents/n1", REGISTRATION},
+        {"POST", "/v1/agents/n1/lease", "{\"session\":1}"},
+        {"GET", "/v1/agents/n1/assignments", NULL},
+        {"POST", "/v1/agents/n1/reports", "{\"session\":1}"},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(requests); i++) {
+        struct response *response = send_request(requests[i][0], requests[i][1],
+                                                 "X-Brood-Cluster: 0123\r\n", requests[i][2]);
+        ck_assert_uint_eq(response->status, 421);
+        ck_assert_str_eq(text_of(response->json, "code"), "wrong_cluster");
+    }
+    expect(404, "GET", "/v1/nodes/n1", NULL);
+    ck_assert_uint_eq(
+        send_request("PUT", "/v1/agents/n1", "X-Brood-Cluster: a b\r\n", REGISTRATION)->status,
+        400);
+
+    const cJSON *cluster = expect(200, "GET", "/v1/cluster", NULL)->json;
+    ck_assert_str_eq(text_of(cluster, "alarms/0/code"), "foreign_agents");
+    ck_assert_ptr_nonnull(strstr(text_of(cluster, "alarms/0/detail"),
+                                 "node n1 at 127.0.0.1 belongs to cluster 0123"));
+    g_autofree char *id = g_strdup(text_of(cluster, "cluster_id"));
+    g_autofree char *header = g_strdup_printf("X-Brood-Cluster: %s\r\n", id);
+    struct response *response = send_request("PUT", "/v1/agents/n1", header, REGISTRATION);
+    ck_assert_uint_eq(response->status, 200);
+    ck_assert_str_eq(text_of(response->json, "cluster_id"), id);
+}
+END_TEST
+
+START_TEST(a_refusal_is_reported_for_a_while_and_apart_from_those_of_strangers)
+{
+    struct foreign_agents *agents = foreign_agents_new();
+    const struct agent_claim claim = {"n1", "other", "10.0.0.1", .authenticated = false};
+    struct fault fault;
+    ck_assert(!foreign_agents_check(agents, &claim, "", 1000, &fault));
+    ck_assert_int_eq(fault.code, FAULT_NO_LEADER);
+    ck_assert_ptr_null(foreign_agents_describe(agents, false, 1000));
+    ck_assert(!foreign_agents_check(agents, &claim, "own", 1000, &fault));
+    g_autofree char *text = foreign_agents_describe(agents, false, 1000);
+    ck_assert_ptr_nonnull(text);
+    ck_assert_ptr_null(foreign_agents_describe(agents, true, 1000));
+    ck_assert_ptr_null(foreign_agents_describe(agents, false, 1000 + FOREIGN_AGENTS_REPORT_MS));
+    foreign_agents_free(agents);
+}
+END_TEST
+
 TCase *agents_tests(void)
 {
     TCase *tests = tcase_create("agents");
@@ -249,6 +298,8 @@ TCase *agents_tests(void)
     tcase_add_test(tests, one_that_runs_too_short_a_time_is_said_to);
     tcase_add_test(tests, who_only_reads_waits_for_what_comes_back_and_not_for_what_is_over);
     tcase_add_test(tests, a_mass_placement_holds_back_only_new_children);
+    tcase_add_test(tests, an_agent_of_another_cluster_is_refused_on_every_route);
+    tcase_add_test(tests, a_refusal_is_reported_for_a_while_and_apart_from_those_of_strangers);
     tcase_add_test(tests, logs_come_from_the_agent_or_say_why_not);
     return tests;
 }
