@@ -1,6 +1,7 @@
 #include "warden/reload.h"
 #include "warden/fence.h"
 #include "warden/files.h"
+#include "warden/lease_clock.h"
 #include "warden/loop.h"
 #include "warden/warden_log.h"
 #include "warden/worker.h"
@@ -13,7 +14,7 @@
 #include <unistd.h>
 
 #define CHECK_MS 15000
-#define RENEW_MIN_MS 2000
+#define RENEW_MIN_MS 500
 #define RENEW_MAX_MS 15000
 #define REASON_SIZE 400 /* fits a line of the log */
 #define KEPT "the running agent is kept"
@@ -23,11 +24,11 @@ enum stage { IDLE, CHECKING, REPLACING, CLOSED };
 
 static struct {
     enum stage stage;
-    int listener, client; /* -1: there is none */
-    bool signalled;       /* a request by signal waits */
-    pid_t check;          /* while CHECKING */
-    int output;           /* likewise: the read end of its stdout and stderr */
-    uint64_t deadline_ms; /* of the stage */
+    int listener, client;           /* -1: there is none */
+    bool signalled;                 /* a request by signal waits */
+    pid_t check;                    /* while CHECKING */
+    int output;                     /* likewise: the read end of its stdout and stderr */
+    uint64_t began_ms, deadline_ms; /* of the stage */
 } reload = {.listener = -1, .client = -1};
 
 static void respond(const char *text)
@@ -61,7 +62,8 @@ static void fail(const char *format, ...)
 static void enter(enum stage stage, uint64_t limit_ms)
 {
     reload.stage = stage;
-    reload.deadline_ms = clock_boot_ms() + limit_ms;
+    reload.began_ms = clock_boot_ms();
+    reload.deadline_ms = reload.began_ms + limit_ms;
     loop_wake_at(reload.deadline_ms);
 }
 
@@ -101,13 +103,17 @@ static void begin_next(void)
 
 /* ---------------------------------------------------------------- the replacement */
 
-/* The other half of the lease is for the previous program, if it is needed again. */
+/* Half of the time until the fence would stop a child: the previous program may need the rest. The
+ * check has shown how long a start takes, and a new agent that is merely slow must not be killed.
+ */
 static uint64_t renewal_limit_ms(void)
 {
-    uint64_t now_ms = clock_boot_ms(), end_ms = fence_lease()->end_ms;
-    if (end_ms <= now_ms) return RENEW_MAX_MS;
-    uint64_t half_ms = (end_ms - now_ms) / 2;
-    return half_ms < RENEW_MIN_MS ? RENEW_MIN_MS : half_ms > RENEW_MAX_MS ? RENEW_MAX_MS : half_ms;
+    const struct lease_clock lease = {fence_lease()->end_ms, fence_lease()->lease_ms};
+    uint64_t now_ms = clock_boot_ms(), stop_ms = lease_clock_stop_ms(&lease, -1);
+    uint64_t least_ms = RENEW_MIN_MS + 2 * (now_ms - reload.began_ms);
+    uint64_t limit_ms = stop_ms > now_ms ? (stop_ms - now_ms) / 2 : RENEW_MAX_MS;
+    if (limit_ms < least_ms) limit_ms = least_ms;
+    return limit_ms < RENEW_MAX_MS ? limit_ms : RENEW_MAX_MS;
 }
 
 bool reload_on_end(pid_t pid, int code, int signal)

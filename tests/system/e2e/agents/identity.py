@@ -1,10 +1,12 @@
 """Who an agent is, and what is done when most of them vanish at once."""
 
 import os
+import re
 import shutil
 import signal
 import time
 
+from cluster import Cluster
 from harness import assert_stays, expect, expect_equal, process_alive, remark, scenario, wait_until
 from programs import Agent
 
@@ -82,6 +84,57 @@ def an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gone(clu
     first = session(None)
     cluster.kill("server-3")
     session(first)
+
+
+@scenario(kind=Cluster, servers=1, agents=1, server_flags=["--lease-ms", "60000"], seconds=90)
+def an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
+    server, agent = cluster.server(1), cluster.programs["agent-n1"]
+    data = os.path.join(cluster.data, "agent-n1")
+    pid = cluster.put(cluster.witness_spec("web"))["pid"]
+    own = cluster.api("GET", "/v1/cluster")["cluster_id"]
+    expect(f"new, empty cluster with the id {own}" in server.log_text(), "the server's log")
+
+    def swap_disk(away, back=None):
+        server.stop()
+        os.rename(server.directory, server.directory + away)
+        if back:
+            os.rename(server.directory + back, server.directory)
+        server.start()
+
+    def local_status():
+        return cluster.run("agent", "status", "--data-dir", data).stdout
+
+    def expect_refusal():
+        wait_until("the agent says so", lambda: "delete the files" in local_status(), 30)
+        status = wait_until(
+            "the new cluster says so",
+            lambda: (done := cluster.run("status")).returncode == 1 and done.stdout,
+            30,
+        )
+        expect(f"node n1 at 127.0.0.1 belongs to cluster {own}" in status, status)
+        expect_equal(cluster.nodes(), [], "the nodes of the new cluster")
+
+    swap_disk(".real")
+    expect_refusal()
+    cluster.kill("agent-n1/agent")
+    wait_until("another agent starts", lambda: agent.log_text().count("hello children") == 2, 30)
+    expect_refusal()
+
+    swap_disk(".empty", ".real")
+    wait_until(
+        "the agent is back",
+        lambda: re.search("lease granted(?!.*delete)", local_status(), re.S),
+        30,
+    )
+    expect_equal(cluster.wait_state("web", "running")["pid"], pid, "the child's pid")
+
+    swap_disk(".real", ".empty")
+    agent.stop()
+    for name in ("cluster-id", "agent-id"):
+        os.remove(os.path.join(data, name))
+    agent.start()
+    cluster.wait_ready()
+    cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
 
 
 @scenario(servers=1, agents=4, lease_ms=2000, restart=False, timed=True, seconds=90)

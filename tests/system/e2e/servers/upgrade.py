@@ -35,7 +35,8 @@ def restart_servers(cluster):
 def restart_agents(cluster):
     """The network half of each agent; the warden, the parent of the children, stays as it is."""
     for number in range(1, cluster.agent_count + 1):
-        before = cluster.kill(f"agent-n{number}")
+        before = cluster.pid(f"agent-n{number}")
+        cluster.kill(f"warden-n{number}", signal.SIGUSR1)
         wait_until(
             f"agent {number} is another process",
             lambda n=number, b=before: cluster.pid(f"agent-n{n}") not in (None, b),

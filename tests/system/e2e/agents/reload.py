@@ -1,0 +1,161 @@
+"""A reload replaces the agent, or fails and says why. No child notices either."""
+
+import contextlib
+import errno
+import os
+import pathlib
+import subprocess
+
+from closed import Authority, ClosedCluster
+from cluster import Cluster
+from harness import (
+    call,
+    expect,
+    expect_equal,
+    isolate_mounts,
+    process_alive,
+    remark,
+    scenario,
+    wait_until,
+)
+
+
+class Installed(ClosedCluster):
+    """Runs copies of the programs, and its agent reads the time of day through `clock_step`."""
+
+    def __init__(self, *arguments, **settings):
+        super().__init__(*arguments, **settings)
+        self.install(self.build)
+        self.clock_step = pathlib.Path(self.directory, "step")
+        self.clock_step.write_text("0")
+
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.environment = {
+            "LD_PRELOAD": f"{self.build}/tests/system/partitions/clock.so",
+            "BROOD_CLOCK_STEP": str(self.clock_step),
+        }
+        return agent
+
+
+def reload(cluster, *options):
+    options = options or ("--data-dir", os.path.join(cluster.data, "agent-n1"))
+    command = [f"{cluster.build}/brood", "agent", "reload", *options]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def expect_failure(cluster, words, *options):
+    done = reload(cluster, *options)
+    expect(done.returncode != 0 and words in done.stderr, f"expected '{words}', got {done}")
+
+
+def expect_new_session(cluster, action):
+    session = cluster.node("n1")["session"]
+    action()
+    wait_until("an agent registers", lambda: cluster.node("n1")["session"] != session, 30)
+
+
+def expect_success(cluster):
+    session = cluster.node("n1")["session"]
+    done = reload(cluster)
+    expect_equal(done.returncode, 0, f"the reload: {done}")
+    expect(cluster.node("n1")["session"] != session, "it returned before the new agent served")
+
+
+@contextlib.contextmanager
+def replaced(path, text):
+    """`text` None: the file is missing."""
+    os.rename(path, path + ".good")
+    if text is not None:
+        pathlib.Path(path).write_text(text, encoding="ascii")
+        os.chmod(path, 0o700)
+    try:
+        yield
+    finally:
+        os.rename(path + ".good", path)
+
+
+def passes_check_then(command):
+    return f'#!/bin/sh\ncase "$*" in *--check) exit 80;; esac\n{command}\n'
+
+
+@scenario(kind=Installed, servers=1, agents=1, lease_ms=60000, seconds=120)
+def a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
+    child, agent = cluster.put(cluster.witness_spec("web"))["pid"], cluster.pid("agent-n1")
+    for text, words in (
+        (None, "No such file"),
+        ("#!/bin/sh\necho cannot load a library >&2; exit 127\n", "cannot load a library"),
+        ("#!/bin/sh\n", "without passing its check"),
+    ):
+        with replaced(cluster.brood, text):
+            expect_failure(cluster, words)
+    certificate, _ = cluster.authority.files("agent", "n1")
+    with replaced(certificate, "nonsense"):
+        expect_failure(cluster, "holds no certificate")
+    cluster.clock_step.write_text("-86400")
+    expect_failure(cluster, "would refuse this process")
+    cluster.clock_step.write_text("0")
+    settings = pathlib.Path(cluster.directory, "agent.conf")
+    settings.write_text(f"data-dir = {cluster.data}/agent-n1\nwieght = 2\n")
+    expect_failure(cluster, "wieght", "--config", str(settings))
+    expect(process_alive(agent), "a failed reload has ended the agent")
+
+    with replaced(cluster.brood, passes_check_then("exit 1")):
+        expect_new_session(cluster, lambda: expect_failure(cluster, "new agent ended with code 1"))
+        expect_new_session(cluster, lambda: cluster.kill("agent-n1"))
+    cluster.install(cluster.build)
+    expect_success(cluster)
+    expect_equal(os.readlink(f"/proc/{cluster.pid('agent-n1')}/exe"), cluster.brood, "its program")
+    expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+
+
+@scenario(kind=Installed, servers=1, agents=1, lease_ms=60000, seconds=120)
+def a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(cluster):
+    """The files fit each other, but are those of another authority."""
+    agent = cluster.pid("agent-n1")
+    other = Authority(cluster.brood, os.path.join(cluster.directory, "other"))
+    own = [cluster.authority.ca, *cluster.authority.files("agent", "n1")]
+    with contextlib.ExitStack() as stack:
+        for path, source in zip(own, [other.ca, *other.issue("agent", "n1")]):
+            stack.enter_context(replaced(path, pathlib.Path(source).read_text(encoding="ascii")))
+        expect_failure(cluster, "could not register")
+    expect(process_alive(agent), "a failed reload has ended the agent")
+
+
+@scenario(kind=Installed, servers=1, agents=1, lease_ms=15000, seconds=120)
+def a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
+    child = cluster.put(cluster.witness_spec("web"))["pid"]
+    with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
+        expect_new_session(cluster, lambda: expect_failure(cluster, "did not renew the lease"))
+    expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+
+
+@scenario(kind=Cluster, servers=1, agents=0, server_flags=["--lease-ms", "60000"], seconds=90)
+def on_a_full_disk_an_agent_is_reloaded_and_restarted_and_keeps_its_children(cluster):
+    data = os.path.join(cluster.data, "agent-n1")
+    os.mkdir(data)
+    if not isolate_mounts():
+        remark("not tried: it needs the right to mount")
+        return
+    call("mount", "-t", "tmpfs", "-o", "size=1m", "small", data)
+    try:
+        cluster.programs["agent-n1"] = cluster.new_agent("n1").start()
+        child = cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})["pid"]
+
+        def fill():
+            with open(os.path.join(data, "fill"), "ab", buffering=0) as file:
+                try:
+                    while True:
+                        file.write(bytes(4096))
+                except OSError as error:
+                    expect_equal(error.errno, errno.ENOSPC, "filling the disk")
+
+        fill()
+        expect_new_session(cluster, lambda: cluster.kill("agent-n1/agent"))
+        for _ in range(2):
+            fill()
+            expect_success(cluster)
+        expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+        cluster.programs["agent-n1"].stop()
+    finally:
+        call("umount", "-l", data)
