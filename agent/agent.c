@@ -360,6 +360,12 @@ static void open_checks(struct agent *agent)
     child_checks_set_address(agent->checks, address);
 }
 
+static void open_cleanups(struct agent *agent)
+{
+    struct cleanups_hooks hooks = {.data = agent, .begun = feed_event, .ended = agent_on_cleaned};
+    agent->cleanups = cleanups_open(&agent->loop, agent->store, agent->logs, &hooks);
+}
+
 static char **blob_urls(void *data)
 {
     const struct agent *agent = data;
@@ -454,6 +460,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (!write_pid(agent, error)) return false;
     if (!agent_recall(agent, error)) return false;
     if ((agent->logs = logs_open(&agent->loop, logs_dir, error)) == NULL) return false;
+    open_cleanups(agent);
     http_hooks.channels = agent->channels;
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
@@ -469,6 +476,7 @@ void agent_close(struct agent *agent)
     logs_detach_all(agent->logs);
     warden_link_close(g_steal_pointer(&agent->link));
     child_checks_close(agent->checks);
+    cleanups_close(agent->cleanups);
     job_pool_close(agent->accounts);
     artifact_needs_close(agent->artifacts);
     status_socket_close(agent->status);

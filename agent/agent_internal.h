@@ -13,6 +13,7 @@
 #include "agent/messages/handoff.h"
 #include "agent/session/session.h"
 #include "agent/start/account.h"
+#include "agent/start/cleanups.h"
 #include "agent/start/launch.h"
 #include "agent/status_socket.h"
 #include "agent/store/store.h"
@@ -34,8 +35,9 @@ struct agent {
     GHashTable *unsaved; /* names whose records are still to be written: a full disk, a burst */
     struct reports *reports;
     struct launch *launch;
+    struct cleanups *cleanups;
     struct job_pool *accounts;
-    GHashTable *awaited;    /* name → struct awaited_start: waits for its files or its user */
+    GHashTable *awaited;    /* name → struct awaited_start: has not been sent to the warden */
     uv_work_t own_lookup;   /* of the agent's own user */
     GQueue queued_starts;   /* those of `awaited` that wait for their batch */
     uint64_t next_batch_ms; /* not before: a slow disk must leave the loop time for the rest */
@@ -78,6 +80,8 @@ struct agent {
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
 void agent_on_registered(const Brood__AgentRegistered *response, void *agent);
 void agent_on_assignments(const Brood__Assignments *response, bool whole, void *agent);
+/* Goes on with the start that waits for the clean-up of `name`. False if there is none. */
+bool agent_resume_start(struct agent *agent, const char *name);
 void agent_report(struct agent *agent, const char *name);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
@@ -100,6 +104,8 @@ void agent_on_leave_limit(void *agent);
 
 /* warden_events.c */
 extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */
+/* cleanups_hooks.ended. */
+void agent_on_cleaned(const struct supervisor_event *event, void *agent);
 /* Kills the processes of a dead warden. False if some survive. */
 bool agent_empty_leftovers(struct agent *agent);
 

@@ -65,9 +65,11 @@ static void agent_fail_start(struct agent *agent, const struct supervisor_effect
 
 /* ---------------------------------------------------------------- starting */
 
-/* A start whose artifacts are being fetched, whose user is being looked up, or that is queued. */
+/* A start that waits for the clean-up of an earlier one, for its artifacts or its user, or that is
+ * queued. */
 struct awaited_start {
     struct agent *agent;
+    bool awaits_cleanup;
     struct artifact_wait *fetch;
     struct account_lookup *lookup;
     GList queued; /* its link in agent->queued_starts, if `data` is set */
@@ -114,21 +116,34 @@ static bool record_start(struct agent *agent, const struct supervisor_effect *ef
     return true;
 }
 
+static bool send_order(struct agent *agent, struct launch_order *order,
+                       const Brood__ChildSpec *spec, struct start_failure *failure)
+{
+    g_autoptr(GError) error = NULL;
+    g_autofree char *cleanup_file = NULL;
+    if (!cleanups_record(agent->cleanups, order, spec, &cleanup_file, &error)) {
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
+                                    "its clean-up cannot be recorded: %s", error->message);
+        return false;
+    }
+    if (supervisor_status(agent->supervisor, spec->name)->runner != NULL)
+        runner_order_of_child(order, spec, agent->weak, cleanup_file);
+    if (warden_link_start(agent->link, order, &error)) return true;
+    cleanups_cancel(agent->cleanups, &order->message.identity);
+    *failure =
+        start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%s", error->message);
+    failure->postponed = error_is(error, ERROR_DISCONNECTED); /* until there is a new warden */
+    return false;
+}
+
 static bool send_start(struct agent *agent, const struct supervisor_effect *effect,
                        const struct account *account, struct start_failure *failure)
 {
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, effect->name);
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, effect->name);
     struct launch_order order;
-    g_autoptr(GError) error = NULL;
     if (!launch_prepare(agent->launch, assignment, status, account, &order, failure)) return false;
-    if (status->runner != NULL) runner_order_of_child(&order, assignment->spec, agent->weak);
-    bool started = warden_link_start(agent->link, &order, &error);
-    if (!started) {
-        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false, "%s",
-                                    error->message);
-        failure->postponed = error_is(error, ERROR_DISCONNECTED); /* until there is a new warden */
-    }
+    bool started = send_order(agent, &order, assignment->spec, failure);
     launch_order_clear(&order);
     return started;
 }
@@ -295,17 +310,33 @@ static void on_artifacts(const GError *error, void *data)
     finish_turn(agent);
 }
 
+static void find_artifacts(struct agent *agent, struct awaited_start *awaited)
+{
+    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
+    awaited->fetch = artifact_needs_await(agent->artifacts, spec, on_artifacts, awaited);
+    if (awaited->fetch == NULL) find_user(agent, awaited);
+}
+
 static void carry_out_start(struct agent *agent, const struct supervisor_effect *effect)
 {
-    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, effect->name)->spec;
     struct awaited_start *awaited = g_new0(struct awaited_start, 1);
     awaited->agent = agent;
     awaited->name = g_strdup(effect->name);
     awaited->effect = *effect;
     awaited->effect.name = awaited->name;
     g_hash_table_replace(agent->awaited, awaited->name, awaited);
-    awaited->fetch = artifact_needs_await(agent->artifacts, spec, on_artifacts, awaited);
-    if (awaited->fetch == NULL) find_user(agent, awaited);
+    awaited->awaits_cleanup = cleanups_is_pending(agent->cleanups, effect->name);
+    if (!awaited->awaits_cleanup) find_artifacts(agent, awaited);
+}
+
+bool agent_resume_start(struct agent *agent, const char *name)
+{
+    struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, name);
+    if (awaited == NULL || !awaited->awaits_cleanup || agent->warden_lost) return false;
+    awaited->awaits_cleanup = false;
+    find_artifacts(agent, awaited);
+    finish_turn(agent);
+    return true;
 }
 
 /* Cancels a start that still waits, and so is unknown to the warden. False if there is none. */
@@ -473,6 +504,8 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
     if (awaited != NULL && awaited->fetch != NULL)
         reported.reason = (char *)"fetching its artifacts";
+    if (awaited != NULL && awaited->awaits_cleanup)
+        reported.reason = (char *)"waiting for the clean-up of an earlier start";
     artifact_needs_show(agent->artifacts, &reported);
     reports_put(agent->reports, &reported);
 }

@@ -26,7 +26,7 @@ void agent_on_left(bool reported, void *data)
 void agent_leave_check(struct agent *agent)
 {
     if (!agent->stops_all || agent->finished || agent->reporting_leave ||
-        supervisor_any_alive(agent->supervisor))
+        supervisor_any_alive(agent->supervisor) || cleanups_are_running(agent->cleanups))
         return;
     agent->reporting_leave = true;
     g_message("no child is left: giving up the lease");
@@ -66,6 +66,10 @@ void agent_stop_all(void *data)
 void agent_on_leave_limit(void *data)
 {
     struct agent *agent = data;
+    if (cleanups_are_running(agent->cleanups)) { /* they have time limits of their own */
+        deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
+        return;
+    }
     g_warning("some children do not stop: the warden kills them");
     finish(agent);
 }

@@ -65,6 +65,7 @@ agent_libagent_a_SOURCES = \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \
 	agent/start/account.c agent/start/account.h \
+	agent/start/cleanups.c agent/start/cleanups.h \
 	agent/start/launch.c agent/start/launch.h \
 	agent/start/port_owner.c agent/start/port_owner.h \
 	agent/start/runner_order.c agent/start/runner_order.h \

@@ -43,7 +43,7 @@ static struct supervisor_event event_about(enum supervisor_event_kind kind,
         .kind = kind,
         .name = identity->name,
         .epoch = identity->epoch,
-        .incarnation = identity->incarnation,
+        .incarnation = identity->incarnation & ~WARDEN_CLEANUP,
     };
 }
 
@@ -61,6 +61,11 @@ static void on_child(const struct warden_child *message, const int output[2], in
                      void *data)
 {
     struct agent *agent = data;
+    if (warden_is_cleanup(&message->identity)) {
+        cleanups_on_running(agent->cleanups, &message->identity, message->started_ms, output);
+        return;
+    }
+    cleanups_note_listed(agent->cleanups, &message->identity);
     struct supervisor_event event = event_about(EVENT_ALIVE, &message->identity);
     event.pid = message->pid;
     event.executed = message->exec_done != 0;
@@ -79,6 +84,7 @@ static void on_ready(void *data)
     agent->ready = true;
     agent_feed(agent, &(struct supervisor_event){
                           .kind = EVENT_LEASE, .lease = lease_of_message(&agent->inherited_lease)});
+    cleanups_begin(agent->cleanups, agent->link, agent->weak);
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_LISTED});
     session_start(agent->session, store_identity(agent->store)->cluster_id, &agent->inherited_lease,
                   agent_http_address(agent->http), agent->options->advertise);
@@ -89,6 +95,10 @@ static void on_started(const struct warden_started *message, const int output[2]
                        void *data)
 {
     struct agent *agent = data;
+    if (warden_is_cleanup(&message->identity)) {
+        cleanups_on_running(agent->cleanups, &message->identity, message->started_ms, output);
+        return;
+    }
     struct supervisor_event event = event_about(EVENT_STARTED, &message->identity);
     event.pid = message->pid;
     memcpy(event.limits, message->limits, sizeof event.limits);
@@ -105,6 +115,21 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
                                             status->incarnation != identity->incarnation);
     if (!started_again && !agent->warden_lost && !warden_link_forget(agent->link, identity, &error))
         g_warning("forget name=%s: %s", identity->name, error->message);
+    if (agent->leaving) agent_leave_check(agent);
+}
+
+void agent_on_cleaned(const struct supervisor_event *event, void *data)
+{
+    struct agent *agent = data;
+    g_autoptr(GError) error = NULL;
+    struct warden_identity process = {.epoch = event->epoch,
+                                      .incarnation = event->incarnation | WARDEN_CLEANUP};
+    g_strlcpy(process.name, event->name, sizeof process.name);
+    if (!warden_link_forget(agent->link, &process, &error))
+        g_warning("forget name=%s: %s", event->name, error->message);
+    /* If a start waits, the supervisor has dealt with this end already, or never knew of it. */
+    if (!agent_resume_start(agent, event->name)) agent_feed(agent, event);
+    logs_notify(agent->logs, event->name);
     if (agent->leaving) agent_leave_check(agent);
 }
 
@@ -162,6 +187,11 @@ static void on_searched(uv_work_t *work, int status)
 static void on_not_started(const struct warden_not_started *message, void *data)
 {
     struct agent *agent = data;
+    if (warden_is_cleanup(&message->identity)) {
+        cleanups_on_not_started(agent->cleanups, message);
+        return;
+    }
+    cleanups_cancel(agent->cleanups, &message->identity);
     const Brood__Assignment *assignment =
         supervisor_assignment(agent->supervisor, message->identity.name);
     if (message->step != WARDEN_STEP_EXEC || message->error != ENOENT || assignment == NULL ||
@@ -198,6 +228,7 @@ static struct child_exit exit_of(const struct warden_exited *message)
 static void on_exited(const struct warden_exited *message, void *data)
 {
     struct agent *agent = data;
+    if (warden_is_cleanup(&message->identity)) return;
     struct supervisor_event event = event_about(EVENT_EXITED, &message->identity);
     event.exit = exit_of(message);
     child_checks_drain(agent->checks, &message->identity);
@@ -219,6 +250,10 @@ static char *find_taken_port(struct agent *agent, const struct warden_exited *me
 static void on_empty(const struct warden_exited *message, void *data)
 {
     struct agent *agent = data;
+    if (warden_is_cleanup(&message->identity)) {
+        cleanups_on_empty(agent->cleanups, message);
+        return;
+    }
     struct supervisor_event event = event_about(EVENT_EMPTY, &message->identity);
     g_autofree char *last_words =
         logs_last_words(agent->logs, message->identity.name, message->identity.epoch,
@@ -227,6 +262,7 @@ static void on_empty(const struct warden_exited *message, void *data)
     event.exit.last_words = last_words;
     g_autofree char *taken_port = find_taken_port(agent, message);
     event.exit.taken_port = taken_port;
+    if (cleanups_hold_end(agent->cleanups, &event)) return;
     agent_feed(agent, &event);
     logs_notify(agent->logs, message->identity.name); /* followers of its log may be done */
     forget_end(agent, &message->identity);
@@ -240,16 +276,19 @@ static void on_fenced(void *data)
 
 static void on_unkillable(const struct warden_unkillable *message, void *data)
 {
+    struct agent *agent = data;
+    if (warden_is_cleanup(&message->identity))
+        cleanups_on_unkillable(agent->cleanups, &message->identity);
     struct supervisor_event event = event_about(EVENT_UNKILLABLE, &message->identity);
     g_warning("unkillable name=%s epoch=%" PRIu64, message->identity.name, message->identity.epoch);
-    agent_feed(data, &event);
+    agent_feed(agent, &event);
 }
 
 static void on_output_lost(const struct warden_lost *message, void *data)
 {
     struct agent *agent = data;
     logs_report_lost(agent->logs, message->identity.name, message->identity.epoch,
-                     message->identity.incarnation, message->bytes);
+                     message->identity.incarnation & ~WARDEN_CLEANUP, message->bytes);
 }
 
 static void on_notify(const struct warden_notify *message, int socket, void *data)

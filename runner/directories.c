@@ -119,6 +119,9 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
     for (size_t i = 0; i < context->spec->n_directories; i++) {
         const Brood__Directory *directory = context->spec->directories[i];
         g_autofree char *path = directory_path(context, directory);
+        /* A clean-up must not bring back a directory for data that is no longer here. */
+        if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
+            continue;
         /* The administrator may have closed it on purpose. */
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))

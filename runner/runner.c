@@ -197,8 +197,11 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    *runner =
-        (struct runner){.main = no_task, .hook = no_task, .report = BROOD__RUNNER_REPORT__INIT};
+    *runner = (struct runner){.main = no_task,
+                              .hook = no_task,
+                              .socket = -1,
+                              .cleanup_folder = -1,
+                              .report = BROOD__RUNNER_REPORT__INIT};
     exec_context_open(&runner->context, order);
     directories_export(&runner->context);
     if (order->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);

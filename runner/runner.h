@@ -33,6 +33,7 @@ struct runner {
     Brood__RunnerReport report;
     bool report_unsent;
     int signals, socket, hook_errors[2];
+    int cleanup_folder; /* of the order's cleanup_file; -1: none */
 };
 
 /* Blocks all signals. False with errno. */

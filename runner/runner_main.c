@@ -4,6 +4,8 @@
  * The warden starts it in the child's cgroup, so the fence and "never two" cover all of that, and
  * whatever blocks here delays this child alone. See docs/decisions/0018-runner.md.
  *
+ * If it is killed, another one is started only to clean up: docs/decisions/0031-cleanup.md.
+ *
  * The agent also starts it for a check command that needs the child's sandbox, or that has no
  * cgroup to contain it. */
 #include "agent/decide/exit_reason.h"
@@ -150,7 +152,41 @@ static char *run_hooks(struct runner *runner, const char *list, Brood__Hook *con
     return NULL;
 }
 
+/* ---------------------------------------------------------------- the record of the clean-up */
+
+/* Makes the record durable, which the agent has no time for. Its folder stays open, because a
+ * sandbox may hide it. */
+static bool open_cleanup_file(struct runner *runner, struct start_failure *failure)
+{
+    const char *path = runner->context.order->cleanup_file;
+    if (path == NULL) return true;
+    g_autofree char *folder = g_path_get_dirname(path);
+    runner->cleanup_folder = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int file = runner->cleanup_folder >= 0 ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    bool synced = file >= 0 && (runner->context.order->cleanup_only ||
+                                (fsync(file) == 0 && fsync(runner->cleanup_folder) == 0));
+    if (!synced) exec_context_fail(failure, "its clean-up cannot be recorded in '%s'", path);
+    if (file >= 0) close(file);
+    return synced;
+}
+
+static void remove_cleanup_file(const struct runner *runner)
+{
+    if (runner->cleanup_folder < 0) return;
+    g_autofree char *name = g_path_get_basename(runner->context.order->cleanup_file);
+    if (unlinkat(runner->cleanup_folder, name, 0) != 0 && errno != ENOENT)
+        exec_context_log("the record of its clean-up cannot be removed: %s", g_strerror(errno));
+}
+
 /* ---------------------------------------------------------------- the start */
+
+static bool make_context(struct runner *runner, struct start_failure *failure)
+{
+    runner->context.is_made = open_cleanup_file(runner, failure) &&
+                              directories_make(&runner->context, failure) &&
+                              sandbox_make(&runner->context, failure);
+    return runner->context.is_made;
+}
 
 /* The agent notes the reason and stops us. To exit at once would lose the reason while there is no
  * agent. Returns false. */
@@ -189,9 +225,7 @@ static bool prepare(struct runner *runner)
 {
     struct start_failure failure;
     set_cpu_weight(runner->context.order);
-    if (!directories_make(&runner->context, &failure) || !sandbox_make(&runner->context, &failure))
-        return fail(runner, failure.class, failure.reason);
-    runner->context.is_made = true;
+    if (!make_context(runner, &failure)) return fail(runner, failure.class, failure.reason);
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
         return false;
     kill_all(runner); /* what they have left would be taken for the daemon */
@@ -366,6 +400,7 @@ static void clean_up(struct runner *runner)
     }
     kill_all(runner);
     if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
+    remove_cleanup_file(runner);
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
 }
 
@@ -386,6 +421,19 @@ static _Noreturn void exit_with_error(int code, const char *why)
 {
     fprintf(stderr, RUNNER_PROGRAM ": %s\n", why);
     _exit(code);
+}
+
+/* Does what a runner that was killed has left undone. The agent reads a failure from stderr. */
+static _Noreturn void clean_up_late(struct runner *runner)
+{
+    struct start_failure failure;
+    runner->main.status = W_EXITCODE(0, SIGKILL);
+    g_hash_table_replace(runner->context.variables, g_strdup("BROOD_LATE_CLEANUP"), g_strdup("1"));
+    if (!make_context(runner, &failure)) runner->report.hook_trouble = g_strdup(failure.reason);
+    clean_up(runner);
+    if (runner->report.hook_trouble != NULL)
+        exit_with_error(EXIT_FAILURE, runner->report.hook_trouble);
+    _exit(EXIT_SUCCESS);
 }
 
 /* ---------------------------------------------------------------- check commands */
@@ -436,6 +484,7 @@ int main(void)
     if (order->has_check_of && !order->weak) become_check(&runner.context, getppid());
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_error(EXIT_FAILURE, g_strerror(errno));
     if (order->has_check_of) supervise_check(&runner);
+    if (order->cleanup_only) clean_up_late(&runner);
     if (!runner_connect(&runner)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
     bool started = start(&runner);
     if (started) serve(&runner);

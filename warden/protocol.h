@@ -16,6 +16,7 @@
 #ifndef BROOD_WARDEN_PROTOCOL_H
 #define BROOD_WARDEN_PROTOCOL_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -139,6 +140,15 @@ struct warden_identity {
     uint32_t incarnation;
     uint32_t slot; /* 0 from the agent in WARDEN_START */
 };
+
+/* Set in the incarnation of a runner that cleans up after that start. It has the child's name, so
+ * the two never live at the same time. It needs no lease, and may start while the node leaves. */
+#define WARDEN_CLEANUP 0x80000000u
+
+static inline bool warden_is_cleanup(const struct warden_identity *identity)
+{
+    return (identity->incarnation & WARDEN_CLEANUP) != 0;
+}
 
 /* Followed by `argument_count` + `variable_count` zero-terminated strings, then the working
  * directory ("" for "/"). The response is STARTED or NOT_STARTED, unless this identity is already

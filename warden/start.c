@@ -52,7 +52,7 @@ static struct process *admit(const struct warden_start *start)
         else refuse(identity, WARDEN_STEP_TABLE, EEXIST);
         return NULL;
     }
-    if (starts_refused) {
+    if (starts_refused && !warden_is_cleanup(identity)) {
         refuse(identity, WARDEN_STEP_TABLE, ESHUTDOWN);
         return NULL;
     }

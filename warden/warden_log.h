@@ -6,6 +6,7 @@
 #define BROOD_WARDEN_WARDEN_LOG_H
 
 #include "base/log/log_format.h"
+#include "warden/protocol.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,8 +23,9 @@ void log_line(enum log_level level, const char *format, ...) __attribute__((form
 #define log_error(...) log_line(LOG_LEVEL_ERROR, __VA_ARGS__)
 /* A line that begins with "name epoch/incarnation: ". */
 #define log_about(level, identity, format, ...)                                                    \
-    log_line(level, "%s %llu/%u: " format, (identity)->name,                                       \
-             (unsigned long long)(identity)->epoch, (identity)->incarnation, ##__VA_ARGS__)
+    log_line(level, "%s %llu/%u%s: " format, (identity)->name,                                     \
+             (unsigned long long)(identity)->epoch, (identity)->incarnation & ~WARDEN_CLEANUP,     \
+             warden_is_cleanup(identity) ? " clean-up" : "", ##__VA_ARGS__)
 /* On in every build. Not assert(3), which allocates and can block on stderr. A warden that aborts
  * takes all children with it, so this is only for mistakes that would break a guarantee. */
 #define warden_assert(condition)                                                                   \

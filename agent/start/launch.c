@@ -248,7 +248,7 @@ static void copy_account(struct warden_start *start, const struct account *accou
     memcpy(start->groups, account->groups, account->group_count * sizeof start->groups[0]);
 }
 
-static void copy_spec(struct warden_start *start, const Brood__ChildSpec *spec)
+void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec)
 {
     const Brood__Limits *limits = spec->limits;
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
@@ -351,7 +351,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->identity.epoch = assignment->epoch;
     start->identity.incarnation = status->incarnation;
     start->notify = notify_socket != NULL;
-    copy_spec(start, spec);
+    launch_copy_spec(start, spec);
     if (is_another(spec->user, account)) copy_account(start, account);
     bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);

@@ -35,6 +35,8 @@ void launch_release(struct launch *launch, const char *name);
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure);
+/* The part of that which follows from the spec alone: umask, stop, channel and limits. */
+void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
 /* Looks up the agent's own user, once. May block. Any thread. */
 void launch_look_up_own(struct launch *launch);
 /* Waits for nothing. */

@@ -23,57 +23,113 @@ uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
     return sum_ms;
 }
 
-/* Moves user, directory, command and variables from `order` into `inner`, and that into `order`. */
-static void wrap(struct launch_order *order, const Brood__ChildSpec *spec, Brood__RunnerOrder inner)
+/* The user, directory and variables of `order` with `spec`, for message_free. */
+static Brood__RunnerOrder *inner_order_new(const struct launch_order *order,
+                                           const Brood__ChildSpec *spec)
 {
-    struct warden_start *start = &order->message;
-    message_autofree Brood__ChildSpec *copy = message_copy(&spec->base);
-    secrets_drop_values(copy);
-    Brood__ChildSpec given = *copy;
-    given.n_env = 0; /* their values and those of the secrets are among the variables */
+    struct warden_start start = order->message;
+    Brood__RunnerOrder inner = BROOD__RUNNER_ORDER__INIT;
+    Brood__ChildSpec given = *spec;
+    given.n_env = 0; /* their values are among the variables */
     given.n_artifacts = 0;
     given.cwd = order->directory;
     inner.spec = &given;
     inner.variables = order->variables;
     inner.n_variables = g_strv_length(order->variables);
-    inner.has_uid = inner.has_gid = start->set_user != 0;
-    inner.uid = start->uid;
-    inner.gid = start->gid;
-    inner.groups = start->groups;
-    inner.n_groups = start->group_count;
+    inner.has_uid = inner.has_gid = start.set_user != 0;
+    inner.uid = start.uid;
+    inner.gid = start.gid;
+    inner.groups = start.groups;
+    inner.n_groups = start.group_count;
+    return message_copy(&inner.base);
+}
+
+/* Replaces the command of `order` by a runner that is given `inner`. */
+static void wrap(struct launch_order *order, Brood__RunnerOrder *inner, bool weak)
+{
     size_t size;
-    g_autofree uint8_t *bytes = message_pack(&inner.base, &size);
+    secrets_drop_values(inner->spec); /* they are among the variables */
+    MESSAGE_SET(inner, weak, weak);
+    g_autofree uint8_t *bytes = message_pack(&inner->base, &size);
     g_autofree char *text = g_base64_encode(bytes, size);
 
     g_strfreev(order->arguments);
     g_strfreev(order->variables);
-    order->arguments = g_strdupv((char *[]){program, spec->name, NULL}); /* the name is for ps */
+    order->arguments = g_strdupv((char *[]){program, inner->spec->name, NULL}); /* for ps */
     order->variables = g_environ_setenv(NULL, RUNNER_ORDER_VARIABLE, text, TRUE);
     g_clear_pointer(&order->directory, g_free);
-    start->set_user = 0;
+    order->message.set_user = 0;
 }
 
-void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak)
+/* The same for a runner that the warden starts. */
+static void wrap_for_warden(struct launch_order *order, Brood__RunnerOrder *inner, bool weak,
+                            const char *cleanup_file)
+{
+    uint64_t *pids = &order->message.limits[WARDEN_PIDS];
+    inner->cleanup_file = g_strdup(cleanup_file);
+    wrap(order, inner, weak);
+    order->cleanup_ms = runner_cleanup_ms(inner->spec);
+    if (*pids > 0) *pids += 1;
+}
+
+void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak,
+                           const char *cleanup_file)
 {
     struct warden_start *start = &order->message;
-    Brood__RunnerOrder inner = BROOD__RUNNER_ORDER__INIT;
+    message_autofree Brood__RunnerOrder *inner = inner_order_new(order, spec);
     /* Sharing the program's socket keeps its notifications and the runner's reports in order. */
     g_autofree char *socket = start->notify
                                   ? g_strdup(g_environ_getenv(order->variables, "NOTIFY_SOCKET"))
                                   : launch_name_notify_socket();
-    MESSAGE_SET(&inner, weak, weak);
-    wrap(order, spec, inner);
+    wrap_for_warden(order, inner, weak, cleanup_file);
     order->variables = g_environ_setenv(order->variables, "NOTIFY_SOCKET", socket, TRUE);
-    order->cleanup_ms = runner_cleanup_ms(spec);
     start->notify = 1;
-    if (start->limits[WARDEN_PIDS] > 0) start->limits[WARDEN_PIDS] += 1;
+}
+
+Brood__OwedCleanup *runner_order_owed_cleanup(const struct launch_order *order,
+                                              const Brood__ChildSpec *spec)
+{
+    if (!spec_needs_cleanup(spec)) return NULL;
+    struct launch_order public = *order;
+    public.variables = g_strdupv(order->variables);
+    for (size_t i = 0; i < spec->n_secrets; i++)
+    public.variables = g_environ_unsetenv(public.variables, spec->secrets[i]->key);
+    Brood__OwedCleanup *owed = message_new(&brood__owed_cleanup__descriptor);
+    owed->epoch = order->message.identity.epoch;
+    owed->incarnation = order->message.identity.incarnation;
+    owed->order = inner_order_new(&public, spec);
+    g_strfreev(public.variables);
+    return owed;
+}
+
+void runner_order_of_cleanup(struct launch_order *order, const Brood__OwedCleanup *owed, bool weak,
+                             const char *cleanup_file)
+{
+    message_autofree Brood__RunnerOrder *inner = message_copy(&owed->order->base);
+    Brood__ChildSpec *spec = inner->spec;
+    inner->variables = g_renew(char *, inner->variables, inner->n_variables + spec->n_secrets);
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        g_autofree char *value = secret_text(spec->secrets[i]->value);
+        inner->variables[inner->n_variables++] = g_strjoin("=", spec->secrets[i]->key, value, NULL);
+    }
+    MESSAGE_SET(inner, cleanup_only, true);
+    MESSAGE_SET(spec, channel, false);
+
+    *order = (struct launch_order){.directory = NULL};
+    struct warden_start *start = &order->message;
+    launch_copy_spec(start, spec);
+    g_strlcpy(start->identity.name, spec->name, sizeof start->identity.name);
+    start->identity.epoch = owed->epoch;
+    start->identity.incarnation = owed->incarnation | WARDEN_CLEANUP;
+    start->ends_with_lease = 0;
+    start->shutdown_ms = runner_cleanup_ms(spec); /* should the warden stop all that lives */
+    wrap_for_warden(order, inner, weak, cleanup_file);
 }
 
 void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
                            bool weak)
 {
-    Brood__RunnerOrder inner = BROOD__RUNNER_ORDER__INIT;
-    MESSAGE_SET(&inner, check_of, child);
-    MESSAGE_SET(&inner, weak, weak);
-    wrap(order, spec, inner);
+    message_autofree Brood__RunnerOrder *inner = inner_order_new(order, spec);
+    MESSAGE_SET(inner, check_of, child);
+    wrap(order, inner, weak);
 }

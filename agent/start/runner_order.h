@@ -8,8 +8,18 @@
 
 /* Call it once, before any other: the runner is installed beside the program `warden`. */
 void runner_order_locate(const char *warden);
-/* `weak`: the node has no cgroups. */
-void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak);
+/* `weak`: the node has no cgroups. `cleanup_file` has the start's OwedCleanup; NULL: it has none.
+ */
+void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak,
+                           const char *cleanup_file);
+/* All that is needed to clean up after `order`, which must not have been rewritten yet. For
+ * message_free; NULL if the spec needs no clean-up. */
+Brood__OwedCleanup *runner_order_owed_cleanup(const struct launch_order *order,
+                                              const Brood__ChildSpec *spec);
+/* Fills `order`, for launch_order_clear, with the start of a runner that only cleans up. The
+ * secrets of `owed` must be plain. */
+void runner_order_of_cleanup(struct launch_order *order, const Brood__OwedCleanup *owed, bool weak,
+                             const char *cleanup_file);
 /* The command of `spec` is a check of the child with this pid, and runs in its sandbox. With `weak`
  * the runner stays, to kill whatever the command leaves behind. */
 void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,

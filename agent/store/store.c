@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
+#include "base/files/folder.h"
 #include "base/files/small_file.h"
 #include "base/message.h"
 #include "base/threads/job_pool.h"
@@ -23,9 +24,20 @@
 
 #define MANY_US (100 * G_TIME_SPAN_MILLISECOND) /* far below the disk thread's timeout */
 
+#define CLEANUPS "cleanups"
+#define CLEANUP_SUFFIX ".owed" /* or the temporary file of "web" would be the file of "web.new" */
+
 /* One change on the disk. */
 struct write {
-    enum { WRITE_FILE, WRITE_RECORD, WRITE_RECORDS, WRITE_END, WRITE_GONE } kind;
+    enum {
+        WRITE_FILE,
+        WRITE_RECORD,
+        WRITE_RECORDS,
+        WRITE_END,
+        WRITE_GONE,
+        WRITE_CLEANUP,
+        WRITE_UNLINK
+    } kind;
     const char *name; /* of the file or the record */
     const void *bytes;
     size_t size;
@@ -40,6 +52,7 @@ struct store {
     struct job_pool *disk; /* does all writes, so that a stalled disk cannot stall the loop */
     struct record_file *records;
     struct secret_files *secrets;
+    const struct secret_keys *keys;
     struct identity identity;
     pid_t warden;
     char *pid_file; /* NULL: not claimed yet */
@@ -59,7 +72,8 @@ static bool remove_foreign(const char *directory, GError **error)
         g_autofree char *path = g_build_filename(directory, names[i], NULL);
         if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
     }
-    return true;
+    g_autofree char *cleanups = g_build_filename(directory, CLEANUPS, NULL);
+    return folder_remove(cleanups, error);
 }
 
 static bool open_identity(struct store *store, GError **error)
@@ -78,6 +92,7 @@ struct store *store_open(const char *directory, const struct secret_keys *keys, 
     }
     struct store *store = g_new0(struct store, 1);
     store->directory = g_strdup(directory);
+    store->keys = keys;
     store->warden = getppid();
     g_autofree char *records = g_build_filename(directory, "children.records", NULL);
     if (open_identity(store, error) &&
@@ -184,6 +199,14 @@ static void write_records(struct store *store, struct write *write, GError **err
     }
 }
 
+static void write_cleanup(const struct write *write, GError **error)
+{
+    g_autofree char *directory = g_path_get_dirname(write->name);
+    if (mkdir(directory, 0700) != 0 && errno != EEXIST)
+        fail_errno(error, "make directory", directory);
+    else small_file_replace(write->name, write->bytes, write->size, error);
+}
+
 static void carry_out(struct store *store, struct write *write, GError **error)
 {
     switch (write->kind) {
@@ -191,6 +214,10 @@ static void carry_out(struct store *store, struct write *write, GError **error)
     case WRITE_RECORD: write_record(store, write, error); break;
     case WRITE_RECORDS: write_records(store, write, error); break;
     case WRITE_END: write_end(store->records, write, error); break;
+    case WRITE_CLEANUP: write_cleanup(write, error); break;
+    case WRITE_UNLINK:
+        if (unlink(write->name) != 0 && errno != ENOENT) fail_errno(error, "remove", write->name);
+        break;
     case WRITE_GONE:
         if (record_file_mark(store->records, write->name, RECORD_GONE, error))
             secret_files_remove(store->secrets, write->name, error);
@@ -269,6 +296,68 @@ bool store_save_servers(struct store *store, const char *given, const char *serv
 {
     g_autofree char *text = g_strdup_printf("%s\n%s\n", given, servers);
     return save_text(store, "servers", text, error);
+}
+
+/* ---------------------------------------------------------------- clean-ups */
+
+char *store_cleanup_path(const struct store *store, const char *name)
+{
+    return g_strconcat(store->directory, "/" CLEANUPS "/", name, CLEANUP_SUFFIX, NULL);
+}
+
+bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
+{
+    message_autofree Brood__OwedCleanup *sealed = message_copy(&owed->base);
+    secret_keys_seal(store->keys, sealed->order->spec);
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(&sealed->base, &size);
+    g_autofree char *path = store_cleanup_path(store, owed->order->spec->name);
+    return submit(store, (struct write){WRITE_CLEANUP, path, bytes, .size = size}, error);
+}
+
+bool store_forget_cleanup(struct store *store, const char *name, GError **error)
+{
+    g_autofree char *path = store_cleanup_path(store, name);
+    return submit(store, (struct write){WRITE_UNLINK, .name = path}, error);
+}
+
+bool store_has_cleanup(const struct store *store, const char *name)
+{
+    g_autofree char *path = store_cleanup_path(store, name);
+    return access(path, F_OK) == 0 || errno != ENOENT;
+}
+
+static bool belongs_in(const struct store *store, const Brood__OwedCleanup *owed, const char *path)
+{
+    if (owed == NULL || owed->order->spec->name == NULL) return false;
+    g_autofree char *own = store_cleanup_path(store, owed->order->spec->name);
+    return strcmp(own, path) == 0;
+}
+
+void store_each_cleanup(struct store *store,
+                        void (*found)(const Brood__OwedCleanup *owed, void *data), void *data)
+{
+    g_autofree char *folder = g_strconcat(store->directory, "/" CLEANUPS, NULL);
+    g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
+    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+        g_autofree char *path = g_strconcat(folder, "/", file, NULL), *bytes = NULL;
+        g_autoptr(GError) error = NULL;
+        gsize size;
+        if (!g_file_get_contents(path, &bytes, &size, &error)) {
+            /* Its runner may have just removed it. */
+            if (error->code != G_FILE_ERROR_NOENT) g_warning("clean-up: %s", error->message);
+            continue;
+        }
+        message_autofree Brood__OwedCleanup *owed =
+            brood__owed_cleanup__unpack(NULL, size, (const uint8_t *)bytes);
+        if (belongs_in(store, owed, path)) {
+            secret_keys_open(store->keys, owed->order->spec);
+            found(owed, data);
+        } else {
+            g_warning("an incomplete record of a clean-up is removed path=%s", path);
+            unlink(path);
+        }
+    }
 }
 
 /* ---------------------------------------------------------------- reading */

@@ -1,9 +1,9 @@
 /* store.h — what an agent keeps in its data directory: its identity, a record of each child, the
- * lease and the servers' addresses. Loop thread only.
+ * clean-ups that are owed, the lease and the servers' addresses. Loop thread only.
  *
  * A record keeps the next agent from starting an incarnation twice, so it stays until it is
  * replaced or its epoch is over. Nothing is fsynced: no child survives a crash of the machine, and
- * the servers then say what is to run.
+ * the servers then say what is to run. (A runner syncs the file of its clean-up itself.)
  *
  * No write waits for more than a second: on a stalled disk it fails as on a full one. */
 #ifndef BROOD_AGENT_STORE_STORE_H
@@ -23,7 +23,7 @@ struct store;
  * children's secrets and may be NULL. */
 struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error);
 void store_close(struct store *store);
-/* A copied directory gets a new identity, and loses the records and the lease. */
+/* A copied directory gets a new identity, and loses the records, the clean-ups and the lease. */
 const struct identity *store_identity(const struct store *store);
 /* Writes our pid to `pid_file`. The directory's lock is the warden's, so once
  * that has died, every write fails unless the file still names us: an agent that was paused must
@@ -45,6 +45,20 @@ bool store_note_end(struct store *store, const Brood__ChildStatus *status, GErro
  * reads in the calling thread, so it is for the agent's start. */
 bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *record, void *data),
                 void *data, GError **error);
+
+/* A clean-up is a file of its own, of mode 0600, so that a runner can remove it. A name has at most
+ * one. Its secrets are sealed if there is a key. */
+bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error);
+/* Works on a full disk. */
+bool store_forget_cleanup(struct store *store, const char *name, GError **error);
+/* For g_free. */
+char *store_cleanup_path(const struct store *store, const char *name);
+/* The next two work in the calling thread. */
+bool store_has_cleanup(const struct store *store, const char *name);
+/* For the agent's start. `owed` is borrowed; a secret that cannot be opened has no value. Removes
+ * files that are damaged or were not completed. */
+void store_each_cleanup(struct store *store,
+                        void (*found)(const Brood__OwedCleanup *owed, void *data), void *data);
 
 /* The lease, for a successor whose warden does not know it: after a warden's death. It can be taken
  * until `expires_ms` (CLOCK_BOOTTIME). */

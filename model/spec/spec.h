@@ -54,6 +54,8 @@ unsigned spec_level(const Brood__ChildSpec *spec);
 
 /* Whether a canonical spec has a field that only a runner (runner/) can carry out. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
+/* Whether it has hooks.after_stop, or a runtime directory to be removed. */
+bool spec_needs_cleanup(const Brood__ChildSpec *spec);
 bool spec_can_reload(const Brood__ChildSpec *spec);
 
 bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);

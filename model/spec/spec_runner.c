@@ -60,6 +60,15 @@ bool spec_needs_runner(const Brood__ChildSpec *spec)
            spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN;
 }
 
+bool spec_needs_cleanup(const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; i < spec->n_directories; i++)
+        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__RUNTIME &&
+            !spec->directories[i]->preserve)
+            return true;
+    return spec_hooks(spec)->n_after_stop > 0;
+}
+
 bool spec_can_reload(const Brood__ChildSpec *spec)
 {
     return spec_reload(spec)->n_commands > 0 || spec_reload(spec)->signal != NULL;

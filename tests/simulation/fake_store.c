@@ -139,6 +139,38 @@ bool store_each(struct store *store, void (*found)(const Brood__AgentRecord *rec
     return true;
 }
 
+/* No simulated child has a runner, so none needs a clean-up. */
+
+bool store_save_cleanup(struct store *store, const Brood__OwedCleanup *owed, GError **error)
+{
+    (void)store, (void)owed, (void)error;
+    g_assert_not_reached();
+}
+
+bool store_forget_cleanup(struct store *store, const char *name, GError **error)
+{
+    (void)store, (void)name, (void)error;
+    g_assert_not_reached();
+}
+
+char *store_cleanup_path(const struct store *store, const char *name)
+{
+    (void)store, (void)name;
+    g_assert_not_reached();
+}
+
+bool store_has_cleanup(const struct store *store, const char *name)
+{
+    (void)store, (void)name;
+    g_assert_not_reached();
+}
+
+void store_each_cleanup(struct store *store,
+                        void (*found)(const Brood__OwedCleanup *owed, void *data), void *data)
+{
+    (void)store, (void)found, (void)data;
+}
+
 bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
                       GError **error)
 {

@@ -303,9 +303,11 @@ int cgroup_open_kill(void)
 
 static void entry_of(char entry[static ENTRY_SIZE], const struct process *process, const char *file)
 {
-    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s",
+    snprintf(entry, ENTRY_SIZE, "%s%s.%llu.%u%s%s",
              process->ends_with_lease ? WARDEN_FENCED_PREFIX : "", process->identity.name,
-             (unsigned long long)process->identity.epoch, process->identity.incarnation, file);
+             (unsigned long long)process->identity.epoch,
+             process->identity.incarnation & ~WARDEN_CLEANUP,
+             warden_is_cleanup(&process->identity) ? ".cleanup" : "", file);
 }
 
 int cgroup_make(const struct process *process)

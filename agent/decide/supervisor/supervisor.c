@@ -116,6 +116,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_UNKILLABLE:
     case EVENT_EMPTY: return supervisor_step_process(supervisor, event, error);
     case EVENT_ACKNOWLEDGED: return supervisor_step_acknowledged(supervisor, event, error);
+    case EVENT_CLEANING: return supervisor_step_cleaning(supervisor, event, error);
     case EVENT_ALIVE: return supervisor_step_alive(supervisor, event, error);
     case EVENT_LISTED: step_listed(supervisor); return true;
     case EVENT_HANDOFF_RESPONSE: return supervisor_step_handoff_response(supervisor, event, error);

@@ -21,7 +21,8 @@ enum supervisor_event_kind {
     EVENT_STARTED,      /* exec succeeded; `pid` */
     EVENT_NOT_STARTED,  /* the start failed, and no process is left; `failure` */
     EVENT_EXITED,       /* its main process has ended; `exit` */
-    EVENT_EMPTY,        /* all its processes have ended; `exit` */
+    EVENT_CLEANING,     /* it was killed or is missing, and is cleaned up before its EMPTY */
+    EVENT_EMPTY,        /* all its processes have ended; `exit`, `error_text` of that clean-up */
     EVENT_READY,        /* it passed its readiness check; stable_ms starts now */
     EVENT_UNHEALTHY,    /* it failed a check; `failure` */
     EVENT_UNREADY,      /* its readiness check keeps failing; `text` */

@@ -459,6 +459,14 @@ static void show_left(struct child *child)
     set_reason(child, reason);
 }
 
+static void show_cleaning(struct child *child)
+{
+    show_nothing(child);
+    hide_pid(child->status);
+    show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+    set_reason(child, "it has ended, and is being cleaned up: after_stop, runtime directories");
+}
+
 static void show_starting(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
@@ -490,6 +498,10 @@ bool child_show_unready(struct child *child, const char *why)
 void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
     if (child->state == CHILD_DISOWNED || child->state == CHILD_GONE) return;
+    if (child->cleaning && !child->unkillable) {
+        show_cleaning(child);
+        return;
+    }
     if (child->state == CHILD_ENDING && child->unkillable) {
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
         child->status->ready = FALSE;

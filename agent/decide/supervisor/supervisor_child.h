@@ -21,6 +21,7 @@ struct child {
     uint32_t live_incarnation;
     bool executed;
     bool unkillable;  /* the process that lives was killed, and does not end */
+    bool cleaning;    /* all that lives of it is its clean-up */
     bool unrecorded;  /* found alive without a record: its epoch is not over for that */
     bool unwanted;    /* the control plane has disowned it, and waits for its death */
     bool had_been_up; /* its record is from this boot */

@@ -114,6 +114,7 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
 {
     g_assert(child_state_is_alive(child->state));
     if (child->state == CHILD_DISOWNED) return decide_next(supervisor, child);
+    if (child->cleaning && !exit->known) return supervisor_decide_missing(supervisor, child);
     struct child_exit of_program = child_exit_of_program(child, exit);
     child_note_exit(child, &of_program, supervisor->wall_ms);
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
@@ -144,7 +145,7 @@ enum life_event supervisor_decide_not_started(struct supervisor *supervisor, str
  * agent has handled it. So the process died with an earlier warden, or was never started. */
 enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct child *child)
 {
-    g_assert(child->state == CHILD_RECALLED);
+    g_assert(child->state == CHILD_RECALLED || child->cleaning);
     const Brood__ChildStatus *status = child->status;
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (status->incarnation == 0) return restart_or_wait(supervisor, child);

@@ -95,6 +95,9 @@ void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms);
 /* Handles any event about one live process. */
 bool supervisor_step_process(struct supervisor *supervisor, const struct supervisor_event *event,
                              GError **error);
+/* Handles EVENT_CLEANING: the child is stopping until its EVENT_EMPTY. */
+bool supervisor_step_cleaning(struct supervisor *supervisor, const struct supervisor_event *event,
+                              GError **error);
 /* Handles EVENT_ALIVE: adopts the process, or kills it if it matches no record. */
 bool supervisor_step_alive(struct supervisor *supervisor, const struct supervisor_event *event,
                            GError **error);

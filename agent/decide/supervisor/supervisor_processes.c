@@ -149,6 +149,17 @@ static bool step_runner(struct supervisor *supervisor, struct child *child,
     return true;
 }
 
+static void step_empty(struct supervisor *supervisor, struct child *child,
+                       const struct supervisor_event *event)
+{
+    Brood__RunnerReport *runner = child->status->runner;
+    if (runner != NULL && runner->hook_trouble == NULL)
+        runner->hook_trouble = g_strdup(event->error_text);
+    enum life_event next = supervisor_decide_end(supervisor, child, &event->exit);
+    child->cleaning = false;
+    supervisor_enter(supervisor, child, next);
+}
+
 bool supervisor_step_process(struct supervisor *supervisor, const struct supervisor_event *event,
                              GError **error)
 {
@@ -169,11 +180,28 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     case EVENT_EXTEND: return step_extend(supervisor, child, event, error);
     case EVENT_RUNNER: return step_runner(supervisor, child, event->report, error);
     case EVENT_UNKILLABLE: step_unkillable(supervisor, child); return true;
-    case EVENT_EMPTY:
-        supervisor_enter(supervisor, child, supervisor_decide_end(supervisor, child, &event->exit));
-        return true;
+    case EVENT_EMPTY: step_empty(supervisor, child, event); return true;
     default: g_assert_not_reached();
     }
+}
+
+bool supervisor_step_cleaning(struct supervisor *supervisor, const struct supervisor_event *event,
+                              GError **error)
+{
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    bool missing = child != NULL && child->state == CHILD_RECALLED && !child->had_ended;
+    if (child == NULL || !is_same(child, event) || !(missing || child_state_is_alive(child->state)))
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "no such process");
+    child->cleaning = true;
+    child->unkillable = false;
+    if (missing) {
+        supervisor_enter(supervisor, child,
+                         child_wants_up(child) ? LIFE_EXITED : LIFE_ADOPT_STOPPING);
+    } else if (child->state != CHILD_DISOWNED) {
+        child_show(child, supervisor->now_ms, supervisor->wall_ms);
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+    }
+    return true;
 }
 
 /* ---------------------------------------------------------------- adoption */

@@ -1,7 +1,11 @@
+#include "agent/start/runner_order.h"
 #include "agent/store/store.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/files/folder.h"
+#include "base/message.h"
+#include "model/auth/secrets.h"
+#include "model/json/json.h"
 #include "model/limits.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
@@ -250,6 +254,67 @@ START_TEST(a_start_that_cannot_be_recorded_continues_the_previous_instance)
 }
 END_TEST
 
+#define PASSWORD "open-sesame"
+
+/* As an agent makes it, for a child with a secret. */
+static void save_cleanup(void)
+{
+    static const char text[] = "{\"name\":\"web\",\"secrets\":{\"KEY\":\"" PASSWORD "\"},"
+                               "\"hooks\":{\"after_stop\":[{\"command\":[\"/bin/true\"]}]}}";
+    message_autofree Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_text(
+        &brood__child_spec__descriptor, text, strlen(text), NULL);
+    struct launch_order order = {.message.identity = {.epoch = 5, .incarnation = 2},
+                                 .variables = (char *[]){"A=1", "KEY=" PASSWORD, NULL}};
+    message_autofree Brood__OwedCleanup *owed = runner_order_owed_cleanup(&order, spec);
+    ck_assert(store_save_cleanup(store, owed, NULL));
+}
+
+static void note_cleanup(const Brood__OwedCleanup *owed, void *data)
+{
+    const Brood__ChildSpec *spec = owed->order->spec;
+    g_autofree char *secret =
+        secrets_find_missing(spec) == NULL ? secret_text(secrets_find(spec, "KEY")) : NULL;
+    g_string_append_printf(data, "%s:%u.%u %s %s", spec->name, (unsigned)owed->epoch,
+                           owed->incarnation, owed->order->variables[0],
+                           secret != NULL ? secret : "missing");
+}
+
+static void expect_cleanups(const char *expected)
+{
+    g_autoptr(GString) found = g_string_new(NULL);
+    store_each_cleanup(store, note_cleanup, found);
+    ck_assert_str_eq(found->str, expected);
+}
+
+START_TEST(a_clean_up_is_kept_with_its_secrets_sealed)
+{
+    struct secret_keys *keys = secret_keys_new("aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\n", NULL);
+    store_close(store);
+    store = store_open(directory, keys, NULL);
+    save_cleanup();
+    g_autofree char *path = store_cleanup_path(store, "web"), *bytes = NULL;
+    gsize size;
+    ck_assert(g_file_get_contents(path, &bytes, &size, NULL));
+    ck_assert_ptr_null(memmem(bytes, size, PASSWORD, strlen(PASSWORD)));
+    expect_cleanups("web:5.2 A=1 " PASSWORD);
+    open_again(); /* without the key */
+    expect_cleanups("web:5.2 A=1 missing");
+    ck_assert(store_has_cleanup(store, "web") && store_forget_cleanup(store, "web", NULL));
+    ck_assert(!store_has_cleanup(store, "web"));
+    secret_keys_free(keys);
+}
+END_TEST
+
+START_TEST(a_damaged_clean_up_is_removed)
+{
+    save_cleanup();
+    g_autofree char *path = store_cleanup_path(store, "web");
+    ck_assert_int_eq(truncate(path, 9), 0);
+    expect_cleanups("");
+    ck_assert(!store_has_cleanup(store, "web"));
+}
+END_TEST
+
 /* It must not take itself for the first one, whose children and lease go on elsewhere. */
 START_TEST(a_copied_directory_is_another_agent)
 {
@@ -257,7 +322,11 @@ START_TEST(a_copied_directory_is_another_agent)
     ck_assert(store_save_lease(store, &(struct warden_lease){.end_ms = 1234567}, UINT64_MAX, NULL));
     g_autofree char *id = g_strdup(store_identity(store)->id);
     g_autofree char *copy = g_dir_make_tmp("brood-store-XXXXXX", NULL);
-    static const char *const names[] = {"agent-id", "instances", "children.records", "lease"};
+    g_autofree char *cleanups = g_build_filename(copy, "cleanups", NULL);
+    ck_assert_int_eq(mkdir(cleanups, 0700), 0);
+    save_cleanup();
+    static const char *const names[] = {"agent-id", "instances", "children.records", "lease",
+                                        "cleanups/web.owed"};
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++)
         copy_file(copy, names[i]);
     struct store *first = store;
@@ -268,6 +337,7 @@ START_TEST(a_copied_directory_is_another_agent)
     ck_assert_str_ne(store_identity(store)->id, id);
     ck_assert_uint_eq(store_identity(store)->former->len, 0);
     expect_records("");
+    expect_cleanups("");
     ck_assert(!store_take_lease(store, &lease));
     store_close(store);
     folder_remove(copy, NULL);
@@ -452,6 +522,8 @@ Suite *suite_store(void)
     tcase_add_test(records, the_id_is_made_once);
     tcase_add_test(records, the_servers_are_known_at_the_next_start);
     tcase_add_test(records, the_servers_are_forgotten_by_who_is_given_others);
+    tcase_add_test(records, a_clean_up_is_kept_with_its_secrets_sealed);
+    tcase_add_test(records, a_damaged_clean_up_is_removed);
     tcase_add_test(records, a_copied_directory_is_another_agent);
     tcase_add_test(records, the_cluster_is_remembered_and_a_damaged_file_is_an_error);
     tcase_add_test(records, a_start_that_cannot_be_recorded_continues_the_previous_instance);

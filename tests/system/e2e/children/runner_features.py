@@ -384,7 +384,9 @@ def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
 @scenario(servers=1, agents=1, lease_ms=4000)
 def the_fence_kills_hooks_of_every_kind(cluster):
     def witness(name):
-        return [{"command": cluster.witness_spec(name, "stubborn")["command"]}]
+        # An after_stop hook that the fence has killed is run again, and has nothing to do then.
+        once = sh('[ "$BROOD_LATE_CLEANUP" ] || exec "$0" "$@"')
+        return [{"command": once + cluster.witness_spec(name, "stubborn")["command"]}]
 
     cluster.disable_witnesses()  # or the only node would not be declared lost
     kinds = ("before_start", "after_start", "stop", "after_stop")

@@ -65,6 +65,43 @@ START_TEST(an_end_that_was_missed_is_an_exit)
 }
 END_TEST
 
+static bool feed_about_web(enum supervisor_event_kind kind, uint32_t incarnation)
+{
+    return step(s, &(struct supervisor_event){
+                       .kind = kind, .name = "web", .epoch = 5, .incarnation = incarnation});
+}
+
+START_TEST(a_missing_child_is_stopping_until_it_is_cleaned_up)
+{
+    running("web epoch=5 max=0", "web", 1);
+    agent_restarts(s, _i == 0);
+    ck_assert(!feed_about_web(EVENT_CLEANING, 2));
+    feed_about_web(EVENT_CLEANING, 1), listed(s), expect(s, "report web stopping");
+    ck_assert(!status_of(s, "web")->has_pid && supervisor_any_alive(s->supervisor));
+    feed_about_web(EVENT_EMPTY, 1), expect(s, "start web 5.2; report web starting");
+    ck_assert_uint_eq(status_of(s, "web")->good_ends, 1);
+}
+END_TEST
+
+START_TEST(a_stop_is_reported_only_after_the_clean_up)
+{
+    running("web epoch=5", "web", 1), want_down(s, "web epoch=5");
+    agent_restarts(s, true);
+    feed_about_web(EVENT_CLEANING, 1), listed(s), expect(s, "report web stopping");
+    feed_about_web(EVENT_EMPTY, 1), expect(s, "report web stopped ended");
+}
+END_TEST
+
+START_TEST(a_new_epoch_waits_for_the_clean_up_of_a_fenced_one)
+{
+    running("web epoch=5", "web", 1), main_ended(s, "web", -1);
+    feed_about_web(EVENT_CLEANING, 1), expect(s, "report web stopping");
+    want_up(s, "web epoch=9"), expect(s, "forget web; kill web");
+    emptied(s, "web", &(struct child_exit){.fenced = true});
+    expect(s, "start web 9.1; report web starting");
+}
+END_TEST
+
 START_TEST(the_death_of_a_warden_is_no_crash)
 {
     running("web max=0 initial=500", "web", 1);
@@ -300,6 +337,9 @@ Suite *suite_adoption(void)
     tcase_add_test(adoption, an_adopted_child_that_is_being_started_goes_on);
     tcase_add_test(adoption, a_child_that_is_not_yet_stable_is_watched_on);
     tcase_add_test(adoption, an_end_that_was_missed_is_an_exit);
+    tcase_add_loop_test(adoption, a_missing_child_is_stopping_until_it_is_cleaned_up, 0, 2);
+    tcase_add_test(adoption, a_stop_is_reported_only_after_the_clean_up);
+    tcase_add_test(adoption, a_new_epoch_waits_for_the_clean_up_of_a_fenced_one);
     tcase_add_test(adoption, the_death_of_a_warden_is_no_crash);
     tcase_add_loop_test(adoption, a_stop_by_the_warden_is_neither_a_crash_nor_a_completion, 0, 2);
     tcase_add_test(adoption, a_lost_record_adds_no_failures);

@@ -1,0 +1,96 @@
+"""after_stop and the removal of runtime directories happen even if the runner is killed."""
+
+import os
+import pathlib
+import signal
+
+from children.runner_features import Child, gate, hook, replace_agent, sh
+from harness import expect, expect_equal, process_alive, scenario, wait_until
+
+# Notes its start, and the runtime directory that it has.
+PROGRAM = "echo $RUNTIME_DIRECTORY >directory; echo start $V >>diary; exec sleep 1000"
+IS_UP = {"type": "command", "command": ["test", "-s", "diary"]}
+NOTE = "echo clean $V $KEY $EXIT_STATUS $BROOD_LATE_CLEANUP >>diary"
+
+
+def start(cluster, name, script=NOTE, timeout_ms=90000, **fields):
+    return Child(cluster, name).put(
+        command=sh(PROGRAM),
+        ready=IS_UP,
+        env={"V": "1"},
+        directories=[{"type": "runtime", "path": f"{os.path.basename(cluster.directory)}-{name}"}],
+        hooks={"after_stop": [hook(script, timeout_ms=timeout_ms)]},
+        **fields,
+    )
+
+
+def has_directory(child):
+    return os.path.exists((child.home / "directory").read_text().strip())
+
+
+def kill_runner(child):
+    stat = pathlib.Path(f"/proc/{child['pid']}/stat").read_text()
+    os.kill(int(stat.split()[3]), signal.SIGKILL)
+
+
+def owed(cluster):
+    return os.listdir(os.path.join(cluster.data, "agent-n1/cleanups"))
+
+
+@scenario(servers=1, agents=1, restart=False)
+def a_killed_runner_is_cleaned_up_once_and_before_the_next_start(cluster):
+    web = start(cluster, "web", f"{gate('last')}; {NOTE}", secrets={"KEY": "open-sesame"})
+    failing = start(cluster, "failing", "echo no disk >&2; exit 3", shutdown_ms=0)
+    hanging = start(cluster, "hanging", "sleep 1000", timeout_ms=100, shutdown_ms=0)
+    leaving = start(cluster, "leaving", shutdown_ms=0)
+    cluster.wait_all_running(4)
+
+    kill_runner(web)
+    web.notes("last")
+    web.becomes("stopping")
+    web.put(env={"V": "2"})
+    replace_agent(cluster)
+
+    # One clean-up that takes long does not hold up the others.
+    for child, words in ((failing, "exit code 3: no disk"), (hanging, "not end within 100 ms")):
+        child.ask("stop")
+        child.becomes("stopped", words)
+        expect(not has_directory(child), f"the directory of {child.name} is left")
+    expect_equal([e["type"] for e in cluster.events()].count("hook_failed"), 2, "events")
+
+    web.allow("last")
+    web.notes("start 2")
+    web.becomes("running")
+    expect(has_directory(web), "the new process has lost its directory")
+    web.ask("stop")
+    web.becomes("stopped")
+    expect_equal(
+        web.diary(),
+        ["start 1", "last", "clean 1 open-sesame KILL 1"]
+        + ["start 2", "last", "clean 2 open-sesame TERM"],
+        "what ran",
+    )
+
+    warden = cluster.kill("warden-n1", signal.SIGTERM)
+    wait_until("the node has left", lambda: not process_alive(warden), 20 * cluster.slow)
+    expect_equal(leaving.diary(), ["start 1", "clean 1 KILL 1"], "what ran as the node left")
+    expect_equal(owed(cluster), [], "what is still owed")
+
+
+@scenario(servers=1, agents=1, lease_ms=4000)
+def a_node_cleans_up_without_servers_after_the_fence_and_after_a_crash(cluster):
+    cluster.disable_witnesses()
+    fenced = start(cluster, "fenced", shutdown_ms=0)
+    held = start(cluster, "held", partition="hold", secrets={"KEY": "open-sesame"})
+    cluster.wait_all_running(2)
+    server = cluster.kill("server-1", signal.SIGSTOP)
+    try:
+        fenced.notes("clean 1 KILL 1")
+        expect_equal(held.diary(), ["start 1"], "what ran of a child that outlives the lease")
+        cluster.kill_node("n1")  # `brood dev` starts it again
+        wait_until("nothing is owed", lambda: not owed(cluster), 20 * cluster.slow)
+        expect_equal(held.diary(), ["start 1", "clean 1 open-sesame KILL 1"], "what ran")
+        expect(not has_directory(fenced) and not has_directory(held), "a directory is left")
+    finally:
+        os.kill(server, signal.SIGCONT)
+    wait_until("it runs again", lambda: held.diary()[2:] == ["start 1"], 30 * cluster.slow)
