@@ -409,3 +409,35 @@ def a_name_is_registered_and_given_up_by_the_command_line(cluster):
     check = cluster.api("PUT", "/v1/names/mail?dry_run", {"address": "10.0.0.8"})
     expect_equal(check["action"], "create", "a dry run")
     expect_equal(whereis(cluster, "mail").status, 404, "after a dry run")
+
+
+@scenario(servers=1, agents=2, restart=False)
+def a_follower_moves_with_its_target_and_memory_limits_must_fit(cluster):
+    def run(name, *flags):
+        return cluster.run("run", name, "--no-wait", *flags, "--", "/bin/sleep", "100000")
+
+    def runs_on(name, node):
+        child = cluster.child(name)
+        return child["state"] == "running" and child["node"] == node
+
+    said = run("typo", "--dry-run", "--prefer", "dsik == ssd", "--require", "node == n9").stderr
+    expect("no node has the label 'dsik'" in said and "there is no node 'n9'" in said, said)
+    expect("'db', which does not exist" in run("vip", "--same-node-as", "db").stderr, "a warning")
+    most = cluster.node("n2")["memory_bytes"] * 2 // 3
+    run("db", "--prefer", "node == n2", "--memory", str(most))
+    wait_until("vip runs beside db", lambda: runs_on("vip", "n2"), 10 * cluster.slow)
+    expect_equal(cluster.node("n2")["memory_committed_bytes"], most, "what is committed")
+    expect("MEMORY" in cluster.run("nodes").stdout, "the table of nodes has the memory")
+
+    run("batch", "--require", "node == n2", "--memory", str(most))
+    wait_until(
+        "batch lacks memory",
+        lambda: "not enough memory: it needs" in cluster.child("batch")["reason"],
+        10 * cluster.slow,
+    )
+    cluster.api("POST", "/v1/children/vip/move", {"node": "n1"}, (409,))
+    cluster.api("POST", "/v1/children/db/move", {"node": "n1"})
+    wait_until("vip follows", lambda: runs_on("vip", "n1"), 10 * cluster.slow)
+    wait_until("batch gets the memory", lambda: runs_on("batch", "n2"), 10 * cluster.slow)
+    cluster.api("POST", "/v1/children/db/move", {"node": "n2"}, (409,))
+    cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"node": "n2"}}, (400, 422))
