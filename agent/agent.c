@@ -446,6 +446,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
+    agent->owner_changes = job_pool_open(&agent->loop, 1);
     agent->channels = channels_open(&agent->loop);
     agent->handoffs =
         handoffs_open(&agent->loop, agent->channels, agent->supervisor, feed_event, agent);
@@ -478,6 +479,7 @@ void agent_close(struct agent *agent)
     child_checks_close(agent->checks);
     cleanups_close(agent->cleanups);
     job_pool_close(agent->accounts);
+    job_pool_close(agent->owner_changes);
     artifact_needs_close(agent->artifacts);
     status_socket_close(agent->status);
     session_close(agent->session);

@@ -36,7 +36,7 @@ struct agent {
     struct reports *reports;
     struct launch *launch;
     struct cleanups *cleanups;
-    struct job_pool *accounts;
+    struct job_pool *accounts, *owner_changes;
     GHashTable *awaited;    /* name → struct awaited_start: has not been sent to the warden */
     uv_work_t own_lookup;   /* of the agent's own user */
     GQueue queued_starts;   /* those of `awaited` that wait for their batch */

@@ -2,6 +2,7 @@
  * Whatever may block (a name service, a file server) runs in another thread. */
 #include "agent/agent_internal.h"
 #include "agent/decide/assignment_events.h"
+#include "agent/start/owner_change.h"
 #include "agent/start/runner_order.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -72,6 +73,7 @@ struct awaited_start {
     bool awaits_cleanup;
     struct artifact_wait *fetch;
     struct account_lookup *lookup;
+    struct owner_change *owner_change;
     GList queued; /* its link in agent->queued_starts, if `data` is set */
     struct supervisor_effect effect;
     char *name;
@@ -163,10 +165,10 @@ static void start_as(struct agent *agent, const struct supervisor_effect *effect
     }
 }
 
-static void on_account(const struct account *account, const struct start_failure *failure,
-                       void *data)
+/* Without an `account`, the start fails. */
+static void end_awaited(struct awaited_start *awaited, const struct account *account,
+                        const struct start_failure *failure)
 {
-    struct awaited_start *awaited = data;
     struct agent *agent = awaited->agent;
     g_hash_table_steal(agent->awaited, awaited->name);
     if (agent->warden_lost) {
@@ -178,6 +180,30 @@ static void on_account(const struct account *account, const struct start_failure
     }
     awaited_start_free(awaited);
     if (!agent->warden_lost) finish_turn(agent);
+}
+
+static void on_owner_changed(const struct account *account, void *awaited)
+{
+    end_awaited(awaited, account, &(struct start_failure){0});
+}
+
+static void on_account(const struct account *account, const struct start_failure *failure,
+                       void *data)
+{
+    struct awaited_start *awaited = data;
+    struct agent *agent = awaited->agent;
+    const Brood__ChildSpec *spec =
+        account != NULL && !agent->warden_lost
+            ? supervisor_assignment(agent->supervisor, awaited->name)->spec
+            : NULL;
+    awaited->lookup = NULL;
+    if (spec == NULL || !launch_needs_owner_change(agent->launch, spec, account)) {
+        end_awaited(awaited, account, failure);
+        return;
+    }
+    g_message("data directory of %s goes to uid %u", awaited->name, account->uid);
+    awaited->owner_change = owner_change_begin(agent->owner_changes, agent->launch, spec, account,
+                                               on_owner_changed, awaited);
 }
 
 /* ---------------------------------------------------------------- the agent's own user */
@@ -279,9 +305,9 @@ static bool is_of_burst(const struct agent *agent, const struct supervisor_effec
 /* Goes on with a start whose files are there. */
 static void find_user(struct agent *agent, struct awaited_start *awaited)
 {
-    const char *user = supervisor_assignment(agent->supervisor, awaited->name)->spec->user;
-    if (user != NULL) {
-        awaited->lookup = account_lookup_begin(agent->accounts, user, on_account, awaited);
+    const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
+    if (spec->user != NULL || launch_needs_owner_change(agent->launch, spec, NULL)) {
+        awaited->lookup = account_lookup_begin(agent->accounts, spec->user, on_account, awaited);
     } else if (!is_of_burst(agent, &awaited->effect) && launch_knows_own(agent->launch)) {
         start_as(agent, &awaited->effect, NULL, false);
         g_hash_table_remove(agent->awaited, awaited->name);
@@ -347,10 +373,12 @@ static bool cancel_start(struct agent *agent, const struct supervisor_effect *ef
     struct start_failure failure = start_failure_of(
         BROOD__CHILD_STATUS__FAILURE__START_FAILED, true, "it was stopped before its %s",
         awaited->fetch != NULL                            ? "artifacts were fetched"
+        : awaited->owner_change != NULL                   ? "files had their new owner"
         : awaited->lookup != NULL || agent->looks_up_self ? "user was found"
                                                           : "turn came");
     if (awaited->fetch != NULL) artifact_wait_cancel(awaited->fetch);
     if (awaited->lookup != NULL) account_lookup_cancel(awaited->lookup);
+    if (awaited->owner_change != NULL) owner_change_cancel(awaited->owner_change);
     agent_fail_start(agent, &awaited->effect, &failure);
     g_hash_table_remove(agent->awaited, effect->name);
     return true;

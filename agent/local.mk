@@ -67,6 +67,7 @@ agent_libagent_a_SOURCES = \
 	agent/start/account.c agent/start/account.h \
 	agent/start/cleanups.c agent/start/cleanups.h \
 	agent/start/launch.c agent/start/launch.h \
+	agent/start/owner_change.c agent/start/owner_change.h \
 	agent/start/port_owner.c agent/start/port_owner.h \
 	agent/start/runner_order.c agent/start/runner_order.h \
 	agent/store/agent_identity.c agent/store/agent_identity.h \

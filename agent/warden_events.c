@@ -164,13 +164,13 @@ struct search {
     uv_work_t work;
     struct agent *agent;
     struct warden_not_started message;
-    char *command, *missing;
+    char *directory, *command, *missing;
 };
 
 static void search_interpreter(uv_work_t *work)
 {
     struct search *search = work->data;
-    search->missing = launch_find_missing_interpreter(search->command);
+    search->missing = launch_find_missing_interpreter(search->directory, search->command);
 }
 
 static void on_searched(uv_work_t *work, int status)
@@ -179,6 +179,7 @@ static void on_searched(uv_work_t *work, int status)
     (void)status;
     if (search->agent->link != NULL)
         feed_not_started(search->agent, &search->message, search->missing);
+    g_free(search->directory);
     g_free(search->command);
     g_free(search->missing);
     g_free(search);
@@ -202,6 +203,7 @@ static void on_not_started(const struct warden_not_started *message, void *data)
     struct search *search = g_new0(struct search, 1);
     search->agent = agent;
     search->message = *message;
+    search->directory = g_strdup(assignment->spec->cwd != NULL ? assignment->spec->cwd : "/");
     search->command = g_strdup(assignment->spec->command[0]);
     search->work.data = search;
     uv_queue_work(&agent->loop, &search->work, search_interpreter, on_searched);

@@ -4,6 +4,7 @@
  * Children may share a runtime directory, as replicas and surge replicas do, and the last one
  * removes it. Each path has a byte in LOCK_FILE: a runner holds a read lock on it while it lives,
  * and needs the write lock for the removal. That also works across the agents of one machine. */
+#include "base/files/ownership.h"
 #include "base/hash.h"
 #include "runner/exec_context.h"
 #include <dirent.h>
@@ -100,6 +101,18 @@ static bool claim(struct exec_context *context, const Brood__Directory *director
     return true;
 }
 
+/* A file that cannot be changed need not matter to the program, so that is only logged. */
+static void give_contents(const struct exec_context *context, const Brood__Directory *directory,
+                          int made)
+{
+    const Brood__RunnerOrder *order = context->order;
+    struct ownership wanted = {.takes_back = !order->has_uid, .uid = order->uid, .gid = order->gid};
+    g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
+    if (geteuid() == 0 && !ownership_change(made, &wanted))
+        exec_context_log("not all files in '%s' could be given to its user: %s", directory->path,
+                         g_strerror(errno));
+}
+
 static bool make_one(const struct exec_context *context, const Brood__Directory *directory)
 {
     const Brood__RunnerOrder *order = context->order;
@@ -107,7 +120,9 @@ static bool make_one(const struct exec_context *context, const Brood__Directory 
     int made = open_below(context, directory->type, directory->path, true);
     umask(mask);
     if (made < 0) return false;
-    bool gives = order->has_uid && directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
+    bool is_childs = directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
+    if (is_childs) give_contents(context, directory, made);
+    bool gives = order->has_uid && is_childs;
     bool good = (!gives || fchown(made, order->uid, order->gid) == 0) &&
                 fchmod(made, (mode_t)g_ascii_strtoull(directory->mode, NULL, 8)) == 0;
     close(made);

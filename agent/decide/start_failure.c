@@ -25,13 +25,27 @@ static bool is_transient(int error_number)
            error_number == ETXTBSY || error_number == EIO || error_number == ENOSPC;
 }
 
-static struct start_failure from_exec(const char *command, int error_number)
+/* Says where it was looked for: people expect the directory in which they ran `brood`. */
+static struct start_failure from_missing(const char *command, const char *cwd)
+{
+    const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
+    if (strchr(command, '/') == NULL)
+        return start_failure_of(bad, false, "command '%s' does not exist in any directory of PATH",
+                                command);
+    if (command[0] == '/' || command[0] == '$')
+        return start_failure_of(bad, false, "command '%s' does not exist", command);
+    return start_failure_of(
+        bad, false,
+        "command '%.200s' does not exist in the working directory '%.150s': set "
+        "cwd (--cwd), or give an absolute path",
+        command, cwd != NULL ? cwd : "/");
+}
+
+static struct start_failure from_exec(const char *command, const char *cwd, int error_number)
 {
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     switch (error_number) {
-    case ENOENT:
-        return start_failure_of(bad, false, "command '%s' does not exist%s", command,
-                                strchr(command, '/') == NULL ? " in any directory of PATH" : "");
+    case ENOENT: return from_missing(command, cwd);
     case EACCES:
         return start_failure_of(bad, false,
                                 "command '%s' may not be executed: it is no program, or user and "
@@ -41,7 +55,13 @@ static struct start_failure from_exec(const char *command, int error_number)
         return start_failure_of(bad, false, "command '%s': a part of its path is not a directory",
                                 command);
     case EISDIR: return start_failure_of(bad, false, "command '%s' is a directory", command);
-    case ENOEXEC: return start_failure_of(bad, false, "command '%s' is not a program", command);
+    case ENOEXEC:
+    case ELIBBAD:
+        return start_failure_of(
+            bad, false,
+            "command '%s' is not a program for this machine: it, or its "
+            "interpreter, is built for another processor or system, or is damaged",
+            command);
     case E2BIG:
         return start_failure_of(bad, false, "command '%s': arguments and environment are too long",
                                 command);
@@ -108,7 +128,7 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
                 "above it",
                 spec->command[0], spec->user);
         }
-        return from_exec(spec->n_command > 0 ? spec->command[0] : "", error_number);
+        return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec->cwd, error_number);
     case WARDEN_STEP_USER:
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
                                 "cannot become user '%s': %s", spec->user != NULL ? spec->user : "",

@@ -174,6 +174,43 @@ char *launch_name_notify_socket(void)
 
 /* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */
 
+char *launch_data_directory(const struct launch *launch, const char *name)
+{
+    return g_build_filename(launch->data_dir, "data", name, NULL);
+}
+
+struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account)
+{
+    struct ownership wanted = {.takes_back = true};
+    if (spec->user != NULL) wanted = (struct ownership){.uid = account->uid, .gid = account->gid};
+    g_strlcpy(wanted.holder, spec->name, sizeof wanted.holder);
+    return wanted;
+}
+
+bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
+                               const struct account *account)
+{
+    if (geteuid() != 0 || launch->keeps_users_apart) return false;
+    g_autofree char *path = launch_data_directory(launch, spec->name);
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    struct ownership wanted = launch_ownership(spec, account);
+    bool differs = ownership_differs(directory, &wanted);
+    close(directory);
+    return differs;
+}
+
+/* Through ownership_change, so that it can be taken back. Errors show in the caller's chown. */
+static void give_empty_directory(const char *path, const struct warden_start *start)
+{
+    struct ownership wanted = {.uid = start->uid, .gid = start->gid};
+    g_strlcpy(wanted.holder, start->identity.name, sizeof wanted.holder);
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return;
+    ownership_change(directory, &wanted);
+    close(directory);
+}
+
 static bool fail_directory(const char *path, struct start_failure *failure)
 {
     *failure =
@@ -227,7 +264,10 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
     struct stat status;
     /* stat first: mkdir can block on a frozen disk even if the directory exists. */
     bool there = stat(path, &status) == 0;
-    if (!there && make_with_parents(path) && !start->set_user) return true;
+    if (!there && make_with_parents(path)) {
+        if (!start->set_user) return true;
+        give_empty_directory(path, start);
+    }
     there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
     bool is_own = there && status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
@@ -324,7 +364,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     if (!check_secrets(spec, failure)) return false;
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;
-    g_autofree char *data_dir = g_build_filename(launch->data_dir, "data", spec->name, NULL);
+    g_autofree char *data_dir = launch_data_directory(launch, spec->name);
     g_autofree char *notify_socket = spec_uses_notify(spec) ? launch_name_notify_socket() : NULL;
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
     g_autofree char *artifacts =
@@ -387,10 +427,12 @@ static int open_plain_file(const char *path)
     return file;
 }
 
-char *launch_find_missing_interpreter(const char *command)
+char *launch_find_missing_interpreter(const char *directory, const char *command)
 {
     char head[256];
-    int fd = open_plain_file(command);
+    if (strchr(command, '/') == NULL) return NULL; /* it is not known where in PATH it is */
+    g_autofree char *path = g_build_filename(*command == '/' ? "/" : directory, command, NULL);
+    int fd = open_plain_file(path);
     if (fd < 0) return NULL;
     ssize_t size = read(fd, head, sizeof head - 1);
     close(fd);

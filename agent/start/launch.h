@@ -6,6 +6,7 @@
 #include "agent/decide/start_failure.h"
 #include "agent/start/account.h"
 #include "agent/warden_link.h"
+#include "base/files/ownership.h"
 #include "model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -30,6 +31,14 @@ char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *st
 /* The child is gone: others may have its ports. */
 void launch_release(struct launch *launch, const char *name);
 
+/* The child's BROOD_DATA_DIR, for g_free. */
+char *launch_data_directory(const struct launch *launch, const char *name);
+/* Whose that should be. `account` is ignored, and may be NULL, if the spec names no user. */
+struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
+/* Whether it exists and needs an owner_change before the start. Never if users are kept apart. */
+bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
+                               const struct account *account);
+
 /* Fills `order`, for launch_order_clear, and makes the child's directory. `status` gives
  * incarnation and ports; `account` is NULL if the spec names no user. Any thread. */
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
@@ -47,9 +56,9 @@ char *launch_name_notify_socket(void);
 
 /* These two explain a failed start where errno alone does not. They read files; any thread. */
 
-/* Why exec gave ENOENT for a file that exists: "needs the interpreter '/usr/bin/python9', which
- * does not exist". For g_free; NULL if no cause is found. */
-char *launch_find_missing_interpreter(const char *command);
+/* Why exec gave ENOENT for a file that exists; a relative `command` is in `directory`: "needs the
+ * interpreter '/usr/bin/python9', which does not exist". For g_free; NULL if no cause is found. */
+char *launch_find_missing_interpreter(const char *directory, const char *command);
 
 /* Such as "limits.nofile is 2000000, and this node allows 1048576 at most (fs.nr_open)". For
  * g_free; NULL if no cause is found. Accepts NULL. */

@@ -146,11 +146,27 @@ bool spawn_become_user(const struct warden_start *start, const char *directory, 
 
 /* ---------------------------------------------------------------- exec */
 
-/* A file without #! is for the shell, as execvp has it. */
+/* Whether it is text without #!. With #!, it is the interpreter that the kernel has refused. */
+static bool is_plain_script(const char *path)
+{
+    char head[128];
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return false;
+    ssize_t size = read(file, head, sizeof head);
+    close(file);
+    return size >= 0 && memchr(head, '\0', (size_t)size) == NULL &&
+           !(size >= 2 && (memcmp(head, "#!", 2) == 0 || memcmp(head, "\177E", 2) == 0));
+}
+
+/* A script without #! is for the shell, as execvp has it. A binary for another machine is not. */
 static void exec_file(const char *path, char *const *given, char *const *variables)
 {
     execve(path, given, variables);
     if (errno != ENOEXEC) return;
+    if (!is_plain_script(path)) {
+        errno = ENOEXEC;
+        return;
+    }
     char *arguments[LIMIT_EXEC_STRINGS + 2] = {(char[]){"/bin/sh"}, (char *)path};
     for (size_t i = 1; given[i] != NULL; i++)
         arguments[i + 1] = given[i];

@@ -47,8 +47,8 @@ bool spawn_become_user(const struct warden_start *start, const char *directory, 
                        enum warden_step *step);
 
 /* `arguments` (at most LIMIT_EXEC_STRINGS) and `variables` end with NULL. A name without a slash is
- * looked for in the PATH of `variables`, and a file without #! is run by the shell. Returns only
- * when no exec succeeded; errno is that of the file that came nearest to it. */
+ * looked for in the PATH of `variables`, and a text file without #! is run by the shell. Returns
+ * only when no exec succeeded; errno is that of the file that came nearest to it. */
 void spawn_exec(char *const *arguments, char *const *variables);
 
 #endif

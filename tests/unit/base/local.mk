@@ -15,6 +15,7 @@ tests_unit_base_test_base_SOURCES = \
 	tests/unit/base/test_main.c \
 	tests/unit/base/test_message.c \
 	tests/unit/base/test_new_file.c \
+	tests/unit/base/test_ownership.c \
 	tests/unit/base/test_shared_string.c
 tests_unit_base_test_base_LDADD = $(MODEL_LIBS) $(UV_LIBS) $(CHECK_LIBS)
 

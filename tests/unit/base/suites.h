@@ -15,6 +15,7 @@ TCase *heap_trim_tests(void);
 TCase *little_endian_tests(void);
 TCase *message_tests(void);
 TCase *new_file_tests(void);
+TCase *ownership_tests(void);
 TCase *shared_string_tests(void);
 
 #endif

@@ -33,12 +33,38 @@ def memory_is_limited_by_cgroups(child):
 
 @scenario(agents=3, restart=False, seconds=180)
 def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
-    """Sixteen of them, shown as a table."""
+    """They are shown as a table."""
     sleeper = ["/bin/sleep", "100000"]
     taken, port = listen()
     no_program = script(cluster, "no-program", "hello\n", 0o644)
     no_interpreter = script(cluster, "no-interpreter", "#!/no/such/python9\n", 0o755)
+    foreign = script(cluster, "foreign", "\x7fELF" + "\0" * 60, 0o755)
+    foreign_script = script(cluster, "foreign-script", f"#!{foreign}\nexit 0\n", 0o755)
     cases = {  # name → (fields, states, class, words of the reason)
+        "relative-command": (
+            {"command": ["./server"]},
+            ("failed",),
+            "bad_command",
+            ("'./server' does not exist in the working directory '/'", "--cwd"),
+        ),
+        "relative-script": (
+            {"command": ["./no-interpreter"], "cwd": os.path.dirname(no_interpreter)},
+            ("failed",),
+            "bad_command",
+            ("needs the interpreter '/no/such/python9'",),
+        ),
+        "another-machine": (
+            {"command": [foreign]},
+            ("failed",),
+            "bad_command",
+            ("not a program for this machine",),
+        ),
+        "foreign-interpreter": (
+            {"command": [foreign_script], "process": {"nice": 1}},
+            ("failed",),
+            "bad_command",
+            ("not a program for this machine",),
+        ),
         "bad-command": (
             {"command": ["/no/such/program"]},
             ("failed",),

@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import resource
+import shutil
 import signal
 import subprocess
 
@@ -600,6 +601,31 @@ def a_runner_gives_files_directories_attributes_and_a_sandbox_to_program_hooks_a
             "a link that the user could have made",
         )
         expect_equal((run / "web").stat().st_uid, 0, "the owner of its target")
+
+
+@scenario(servers=1, agents=1)
+def the_files_of_a_child_follow_a_change_of_its_user(cluster):
+    """In BROOD_DATA_DIR and in `directories`: from root to a user, to another, and back."""
+    if os.geteuid() != 0:
+        return
+    top = pathlib.Path("/run", os.path.basename(cluster.directory))
+    os.chmod(cluster.directory, 0o711)
+    script = (
+        'for d in "$BROOD_DATA_DIR" "$RUNTIME_DIRECTORY"; do '
+        'mkdir -p "$d/sub" && id -u >>"$d/sub/users" && test -O "$d/sub/users" || exit 9; done'
+    )
+    spec = {
+        "name": "job",
+        "command": sh(script),
+        "restart": "temporary",
+        "directories": [{"path": top.name, "preserve": True}],
+    }
+    try:
+        for user in (None, "daemon", "nobody", "root"):
+            cluster.put({**spec, "user": user}, wait="completed")
+        expect_equal(len((top / "sub/users").read_text().split()), 4, "the users that wrote")
+    finally:
+        shutil.rmtree(top, ignore_errors=True)
 
 
 @scenario(servers=1, agents=2)

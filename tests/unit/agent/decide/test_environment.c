@@ -159,7 +159,8 @@ START_TEST(each_failure_has_its_class_and_says_what_was_tried)
         {WARDEN_STEP_EXEC, EACCES, BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
          "command '/x' may not be executed: it is no program, or user and permissions do not fit"},
         {WARDEN_STEP_EXEC, ENOEXEC, BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
-         "command '/x' is not a program"},
+         "command '/x' is not a program for this machine: it, or its interpreter, is built for "
+         "another processor or system, or is damaged"},
         {WARDEN_STEP_EXEC, ETXTBSY, BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
          "command '/x' could not be executed: Text file busy"},
         {WARDEN_STEP_DIRECTORY, ENOENT, BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
