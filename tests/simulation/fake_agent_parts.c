@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
+#include "warden/kernel/node_memory.h"
 #include <signal.h>
 #include <string.h>
 
@@ -452,6 +453,13 @@ bool warden_link_shutdown(struct warden_link *link, GError **error)
 {
     struct warden_header message = warden_header(WARDEN_SHUTDOWN, sizeof message);
     return send_message(link, &message, sizeof message, error);
+}
+
+/* ---- warden/kernel/node_memory.h */
+
+uint64_t node_memory_for_children(void)
+{
+    return UINT64_C(4) << 30;
 }
 
 /* ---- agent/stop_signal.h, of which each agent in this process has one */

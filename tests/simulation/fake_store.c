@@ -208,8 +208,10 @@ char *store_read_servers(const char *directory, const char *given)
     return NULL;
 }
 
-/* There is only one cluster here. */
-bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
+/* There is only one cluster here. The linker wraps the product's function (see local.mk). */
+bool __wrap_identity_save_cluster(const char *directory, const char *cluster_id, GError **error);
+
+bool __wrap_identity_save_cluster(const char *directory, const char *cluster_id, GError **error)
 {
     (void)directory, (void)cluster_id, (void)error;
     return true;
