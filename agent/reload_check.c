@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#define CONNECT_TIMEOUT_MS 1000
 #define REQUEST_TIMEOUT_MS 2000
 #define SERVERS_MS 5000 /* for an election, and to get past servers that do not respond */
 
@@ -66,8 +67,10 @@ static void on_response(struct request_slot *slot, struct call_response *respons
     run->finished = response->status == 204;
     if (run->finished) return;
     g_autofree char *why = request_slot_describe_error(response);
-    error_set(&run->error, ERROR_FAILED, "a new agent could not register: %s: %s", response->server,
-              why);
+    error_set(&run->error, ERROR_FAILED,
+              "a new agent could not register (if the servers are down, reload when they are "
+              "back): %s: %s",
+              response->server, why);
     uint64_t wait_ms = endpoints_failed(slot->endpoints);
     run->finished = clock_boot_ms() + wait_ms >= run->deadline_ms;
     if (!run->finished) request_slot_schedule(slot, wait_ms);
@@ -87,11 +90,13 @@ static bool check_registration(uv_loop_t *loop, const struct agent_options *opti
                                    .node = options->name,
                                    .cluster_id = identity->cluster_id,
                                    .endpoints = endpoints_new(servers),
+                                   .connect_timeout_ms = CONNECT_TIMEOUT_MS,
                                    .send = send_registration,
                                    .done = on_response},
                           .registration = message_new(&brood__agent_registration__descriptor),
                           .deadline_ms = clock_boot_ms() + SERVERS_MS};
     agent_describe_identity(run.registration, identity);
+    endpoints_spread(run.slot.endpoints, options->name); /* the order of a real start */
     request_slot_open(&run.slot, loop);
     request_slot_schedule(&run.slot, 0);
     while (!run.finished)

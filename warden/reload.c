@@ -3,6 +3,7 @@
 #include "warden/files.h"
 #include "warden/lease_clock.h"
 #include "warden/loop.h"
+#include "warden/process.h"
 #include "warden/warden_log.h"
 #include "warden/worker.h"
 #include <errno.h>
@@ -103,17 +104,32 @@ static void begin_next(void)
 
 /* ---------------------------------------------------------------- the replacement */
 
-/* Half of the time until the fence would stop a child: the previous program may need the rest. The
- * check has shown how long a start takes, and a new agent that is merely slow must not be killed.
- */
-static uint64_t renewal_limit_ms(void)
+/* Until the fence would stop a child; NEVER_MS if there is none, or no lease to lose. */
+static uint64_t time_left_ms(uint64_t now_ms)
 {
     const struct lease_clock lease = {fence_lease()->end_ms, fence_lease()->lease_ms};
-    uint64_t now_ms = clock_boot_ms(), stop_ms = lease_clock_stop_ms(&lease, -1);
-    uint64_t least_ms = RENEW_MIN_MS + 2 * (now_ms - reload.began_ms);
-    uint64_t limit_ms = stop_ms > now_ms ? (stop_ms - now_ms) / 2 : RENEW_MAX_MS;
-    if (limit_ms < least_ms) limit_ms = least_ms;
-    return limit_ms < RENEW_MAX_MS ? limit_ms : RENEW_MAX_MS;
+    uint64_t stop_ms = lease_clock_stop_ms(&lease, -1);
+    return stop_ms > now_ms && process_live_count() > 0 ? stop_ms - now_ms : NEVER_MS;
+}
+
+/* The check has shown about how long a start takes. */
+static void replace_agent(void)
+{
+    uint64_t now_ms = clock_boot_ms();
+    uint64_t took_ms = now_ms - reload.began_ms, left_ms = time_left_ms(now_ms);
+    if (took_ms + took_ms / 2 > left_ms) {
+        fail(KEPT
+             ": the machine or the servers are too slow now: the check took %llu ms, and a new "
+             "agent would have %llu ms to renew the lease",
+             (unsigned long long)took_ms, (unsigned long long)left_ms);
+        return;
+    }
+    /* The previous program may need the other half; but do not kill an agent that is only slow. */
+    uint64_t limit_ms = left_ms / 2;
+    if (limit_ms < RENEW_MIN_MS + 2 * took_ms) limit_ms = RENEW_MIN_MS + 2 * took_ms;
+    log_info("reload: replacing the agent");
+    enter(REPLACING, limit_ms < RENEW_MAX_MS ? limit_ms : RENEW_MAX_MS);
+    worker_restart(WORKER_INSTALLED);
 }
 
 bool reload_on_end(pid_t pid, int code, int signal)
@@ -125,9 +141,7 @@ bool reload_on_end(pid_t pid, int code, int signal)
     while (size > 0 && reason[size - 1] == '\n')
         size--;
     if (code == WARDEN_CHECK_PASSED) {
-        log_info("reload: replacing the agent");
-        enter(REPLACING, renewal_limit_ms());
-        worker_restart(WORKER_INSTALLED);
+        replace_agent();
     } else if (size > 0) {
         fail(KEPT ": %.*s", (int)size, reason);
     } else {

@@ -122,12 +122,21 @@ def a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(cluster):
     expect(process_alive(agent), "a failed reload has ended the agent")
 
 
-@scenario(kind=Installed, servers=1, agents=1, lease_ms=15000, seconds=120)
+@scenario(kind=Installed, servers=1, agents=1, lease_ms=20000, seconds=120)
 def a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
     child = cluster.put(cluster.witness_spec("web"))["pid"]
     with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
         expect_new_session(cluster, lambda: expect_failure(cluster, "did not renew the lease"))
     expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+
+
+@scenario(kind=Installed, servers=1, agents=1, seconds=120)
+def a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(cluster):
+    cluster.put(cluster.witness_spec("web"))
+    agent = cluster.pid("agent-n1")
+    with replaced(cluster.brood, f"#!/bin/sh\nsleep {min(cluster.lease_ms / 2500, 14)}; exit 80\n"):
+        expect_failure(cluster, "too slow")
+    expect(process_alive(agent), "a failed reload has ended the agent")
 
 
 @scenario(kind=Cluster, servers=1, agents=0, server_flags=["--lease-ms", "60000"], seconds=90)

@@ -39,13 +39,14 @@ class Service:
             if words in text.decode().split("\n"):
                 return
 
-    def stop(self):
+    def stop(self, *notices):
         self.process.send_signal(signal.SIGTERM)
-        self.hears("STOPPING=1")
+        for words in ("STOPPING=1", *notices):
+            self.hears(words)
         return self.process.wait(30)
 
 
-@scenario(servers=1, agents=0, seconds=60)
+@scenario(servers=1, agents=0, lease_ms=20000, seconds=60)
 def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(cluster):
     data = os.path.join(cluster.directory, "service")
     agent = Service(
@@ -78,7 +79,7 @@ def systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(clu
             "children after the agent was renewed",
         )
     finally:
-        expect_equal(agent.stop(), 0, "the agent's exit code")
+        expect_equal(agent.stop("EXTEND_TIMEOUT_USEC=30000000"), 0, "the agent's exit code")
 
 
 @scenario(servers=1, agents=0, seconds=60)
