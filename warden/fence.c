@@ -122,6 +122,13 @@ bool fence_has_unkillable(void)
     return false;
 }
 
+bool fence_is_needed(void)
+{
+    TABLE_EACH (process)
+        if (process_is_live(process) && process->ends_with_lease) return true;
+    return false;
+}
+
 bool fence_is_due(const struct process *process)
 {
     return process->ends_with_lease &&

@@ -35,5 +35,7 @@ bool fence_is_due(const struct process *process);
 /* Does an unkillable process live that should have ended with a lease? A new lease does not change
  * that: the name may run elsewhere by now. */
 bool fence_has_unkillable(void);
+/* Does any process live that ends with the lease? */
+bool fence_is_needed(void);
 
 #endif

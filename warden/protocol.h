@@ -237,7 +237,7 @@ struct warden_lost {
 
 struct warden_watchdog {
     struct warden_header header;
-    uint32_t is_open;   /* 0: the warden has no --watchdog */
+    uint32_t is_open;   /* 0: there is no --watchdog, or a leave has closed it */
     uint32_t starved;   /* 1: it is not fed, because a process has outlived the lease */
     uint32_t timeout_s; /* 0: the file is not a watchdog device */
 };

@@ -284,6 +284,15 @@ static bool open_signals(void)
 
 /* ---- the loop ---- */
 
+static void tend_watchdog(uint64_t now_ms)
+{
+    watchdog_on_tick(now_ms, fence_has_unkillable());
+    watchdog_set_lease(fence_lease_ms());
+    /* Not only at the exit: a service manager kills a warden that waits for an unkillable `hold`
+     * child, and that is no reason for a reset. */
+    if (warden.leaving && !fence_is_needed()) watchdog_close();
+}
+
 static void on_event(const struct epoll_event *event)
 {
     struct process *process = table_find_slot(loop_slot_of(event));
@@ -301,8 +310,7 @@ static void on_event(const struct epoll_event *event)
         guardian_on_tick(now_ms);
         on_leave_limit(now_ms);
         extend_stop_timeout(now_ms);
-        watchdog_on_tick(now_ms, fence_has_unkillable());
-        watchdog_set_lease(fence_lease_ms());
+        tend_watchdog(now_ms);
         if (link_is_open() && link_is_blocked()) link_flush();
         break;
     }

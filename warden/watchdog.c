@@ -119,4 +119,5 @@ void watchdog_close(void)
     }
     close(watchdog.device);
     watchdog.device = -1;
+    notify_agent();
 }

@@ -15,7 +15,8 @@ bool watchdog_open(const char *device, uint64_t lease_ms);
 void watchdog_set_lease(uint64_t lease_ms);
 /* Feeds the device when that is due, unless `starve`: a process has outlived its lease. */
 void watchdog_on_tick(uint64_t now_ms, bool starve);
-/* Disarms the device and restores its timeout, unless it was starved at the last tick. */
+/* Disarms the device and restores its timeout, unless it was starved at the last tick. It
+ * may be called again. */
 void watchdog_close(void);
 
 #endif

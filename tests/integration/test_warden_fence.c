@@ -280,6 +280,32 @@ START_TEST(the_watchdog_is_fed_until_a_clean_leave)
 }
 END_TEST
 
+/* The second time the child ends with the lease. */
+START_TEST(a_leave_disarms_the_watchdog_once_nothing_needs_the_fence)
+{
+    int device = open_fifo();
+    struct rig *rig = rig_new_watched(fifo, false);
+    rig_await_ready(rig);
+    rig_lease(rig, rig_now_ms() + HOUR_MS, LEASE_MS);
+    start_fenced(rig, "web", _i == 1, sleeper);
+    kill(rig->warden, SIGTERM);
+    if (_i == 1) {
+        for (int feeds = 0; feeds < 3; feeds++)
+            await_feed(device);
+        rig_stop(rig, "web", 0, 0);
+        rig_expect(rig, WARDEN_EXITED, "web");
+        rig_expect(rig, WARDEN_EMPTY, "web");
+    }
+    ck_assert_uint_eq(rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog.is_open, 0);
+    bool stopped;
+    count_feeds(device, &stopped);
+    ck_assert(stopped);
+    rig_free(rig);
+    close(device);
+    unlink(fifo);
+}
+END_TEST
+
 /* Dead, but never reaped by its parent, which has left the session: without cgroups the kernel
  * counts it to the session for ever. */
 static const char *const undead[] = {"python3", "-c",
@@ -510,6 +536,7 @@ TCase *test_warden_lease(void)
                         2);
     tcase_add_test(lease, a_child_that_outlives_the_lease_is_restarted_after_it);
     tcase_add_test(lease, the_watchdog_is_fed_until_a_clean_leave);
+    tcase_add_loop_test(lease, a_leave_disarms_the_watchdog_once_nothing_needs_the_fence, 0, 2);
     tcase_add_test(lease, what_outlives_the_lease_is_told_and_starves_the_watchdog);
     tcase_add_loop_test(lease, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
                         3);
