@@ -247,6 +247,11 @@ static void on_prune(void *data)
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS);
 }
 
+static void on_data_found(const char *name, void *data)
+{
+    agent_report(data, name);
+}
+
 static void on_exit_soon(void *data)
 {
     struct agent *agent = data;
@@ -442,6 +447,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     supervisor_effects_open(&agent->effects);
     agent->supervisor = supervisor_new();
     agent->reports = reports_new();
+    agent->data_watch =
+        data_watch_open(&agent->loop, options->data_dir, agent->supervisor, on_data_found, agent);
     agent->launch = launch_new(options->name, options->data_dir);
     if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
@@ -478,6 +485,7 @@ void agent_close(struct agent *agent)
     warden_link_close(g_steal_pointer(&agent->link));
     child_checks_close(agent->checks);
     cleanups_close(agent->cleanups);
+    data_watch_close(agent->data_watch);
     job_pool_close(agent->accounts);
     job_pool_close(agent->owner_changes);
     artifact_needs_close(agent->artifacts);

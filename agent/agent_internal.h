@@ -7,6 +7,7 @@
 #include "agent/agent_http.h"
 #include "agent/artifacts/needs.h"
 #include "agent/checks/checks.h"
+#include "agent/data_watch.h"
 #include "agent/decide/reports.h"
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/logs/logs.h"
@@ -46,6 +47,7 @@ struct agent {
     struct child_checks *checks;
     struct artifact_needs *artifacts;
     struct logs *logs;
+    struct data_watch *data_watch;
     struct channels *channels;
     struct handoffs *handoffs;
     struct agent_http *http;

@@ -128,8 +128,9 @@ static bool send_order(struct agent *agent, struct launch_order *order,
                                     "its clean-up cannot be recorded: %s", error->message);
         return false;
     }
-    if (supervisor_status(agent->supervisor, spec->name)->runner != NULL)
-        runner_order_of_child(order, spec, agent->weak, cleanup_file);
+    const Brood__ChildStatus *status = supervisor_status(agent->supervisor, spec->name);
+    if (status->runner != NULL)
+        runner_order_of_child(order, spec, status, agent->weak, cleanup_file);
     if (warden_link_start(agent->link, order, &error)) return true;
     cleanups_cancel(agent->cleanups, &order->message.identity);
     *failure =
@@ -514,6 +515,7 @@ static void forget_record(struct agent *agent, const char *name)
 static void carry_out_forget(struct agent *agent, const char *name)
 {
     launch_release(agent->launch, name);
+    data_watch_forget(agent->data_watch, name);
     artifact_needs_update(agent->artifacts, name);
     forget_record(agent, name);
 }
@@ -535,6 +537,8 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (awaited != NULL && awaited->awaits_cleanup)
         reported.reason = (char *)"waiting for the clean-up of an earlier start";
     artifact_needs_show(agent->artifacts, &reported);
+    reported.has_keeps_files = reported.keeps_files =
+        data_watch_has_files(agent->data_watch, status);
     reports_put(agent->reports, &reported);
 }
 

@@ -22,6 +22,7 @@ base_libbase_a_SOURCES = \
 	base/files/descriptor_table.h \
 	base/files/disk_room.h \
 	base/files/folder.c base/files/folder.h \
+	base/files/directory_files.c base/files/directory_files.h \
 	base/files/ownership.c base/files/ownership.h \
 	base/files/new_file.c base/files/new_file.h \
 	base/files/small_file.c base/files/small_file.h \

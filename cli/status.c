@@ -59,6 +59,7 @@ static const struct {
     const char *code, *advice; /* NULL: another line reports it in more detail */
 } alarms[] = {
     {"nodes_lost", NULL},
+    {"data_unavailable", NULL},
     {"server_unreachable",
      "start it again as it was; if it is lost for good: brood cluster replace OLD NEW"},
     {"server_failed", "look at its disk; once that works, the server restarts"},
@@ -224,8 +225,17 @@ static void judge_child(cJSON *status, const cJSON *child, const struct status_k
 {
     const char *name = name_of(child);
     const char *state = json_string(child, "state");
-    if (is_failed_job(child) || !has_problem(child, known->nodes, known->now_ms)) return;
     g_autofree char *subject = g_strconcat("child ", name, NULL);
+    const cJSON *binding = json_member(child, "binding");
+    if (json_true(binding, "waits")) {
+        g_autofree char *advice =
+            g_strdup_printf("make its data on %s available again; use --rebind only if that is "
+                            "lost, or you have copied it",
+                            json_string_or_empty(binding, "node"));
+        add_problem(status, subject, advice, "%s: %s", state, reason_of(child));
+        return;
+    }
+    if (is_failed_job(child) || !has_problem(child, known->nodes, known->now_ms)) return;
     bool has_run = is_in(state, "failed", "backoff") || g_strcmp0(state, "starting") == 0;
     g_autofree char *advice =
         g_strdup_printf(has_run ? "brood logs %s; brood show %s" : "brood show %s", name, name);

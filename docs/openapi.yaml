@@ -806,7 +806,7 @@ paths:
       operationId: moveChild
       tags: ["children"]
       summary: "Move a child: stop it, then start it elsewhere"
-      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its present node cancels that. A replica of a per-node service cannot be moved (409)."
+      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its present node cancels that. A replica of a per-node service cannot be moved (409). Nor can a child that is bound to its data, without `rebind`."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -844,7 +844,7 @@ paths:
           description: "There is no such child or node"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "No other node fits"
+          description: "No other node fits, or the child is bound to its data"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "504": {"$ref": "#/components/responses/Timeout"}
@@ -3038,7 +3038,7 @@ components:
         ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer"}}
         groups: {"type": "array", "items": {"type": "string"}}
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        placement: {"type": "object", "properties": {"same_node_as": {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}, "require": {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
+        placement: {"type": "object", "properties": {"same_node_as": {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}, "require": {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "bind_to_data": {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/data.md). null: true if it has a `state` directory"}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
         partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
         retain_ms: {"type": "integer", "description": "How long the child stays visible after its final exit", "default": 3600000}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
@@ -3047,7 +3047,7 @@ components:
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision"]
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
@@ -3075,10 +3075,11 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "hook", null]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
         move_waits: {"type": "boolean", "description": "The replica is to move once the availability budget of its service allows it"}
+        binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "It should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is not heard"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
@@ -3332,7 +3333,7 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
         warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
         max_outage_ms: {"type": "integer", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "properties": {"duration_ms": {"type": "integer"}, "ends_at": {"type": "string", "format": "date-time"}}}
@@ -3453,7 +3454,7 @@ components:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "service", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden (by a node’s drain), handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden (by a node’s drain), handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -3622,6 +3623,7 @@ components:
       additionalProperties: false
       properties:
         node: {"type": "string", "description": "The target node. Default: any other node"}
+        rebind: {"type": "boolean", "description": "A child that is bound to its data leaves it, and is bound to whatever the target has. The target may be its own node. Needs the right `deploy`"}
     SignalRequest:
       type: object
       required: ["signal"]
@@ -3770,6 +3772,7 @@ components:
         fetch: {"type": "array", "description": "Of the next generation", "items": {"$ref": "#/components/schemas/Artifact"}}
         fetch_index: {"type": "integer", "nullable": true}
         keep: {"type": "array", "description": "Artifact folders that the child may return to", "items": {"type": "string"}}
+        marks: {"type": "array", "description": "How to recognise its state directories on this node", "items": {"type": "object", "properties": {"path_hash": {"type": "integer"}, "mark": {"type": "string"}, "filled": {"type": "boolean"}}}}
         handoff: {"type": "integer", "description": "A new number: ask the process for its state", "nullable": true}
         handoff_within_ms: {"type": "integer", "nullable": true}
         handoff_state: {"type": "object", "description": "For the process, once it is ready", "properties": {"index": {"type": "integer"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
@@ -3785,7 +3788,7 @@ components:
         sequence: {"type": "integer", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
     ChildStatus:
       type: object
-      description: "The main fields. ChildStatus in model/brood.proto also has those of hand-offs, artifacts, hooks and reloads"
+      description: "The main fields. ChildStatus in model/brood.proto also has those of hand-offs, artifacts, hooks, reloads and data"
       properties:
         name: {"type": "string"}
         epoch: {"type": "integer"}

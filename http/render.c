@@ -5,6 +5,7 @@
 #include "model/arena.h"
 #include "model/json/json.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/memory.h"
 
 #include <stdlib.h>
@@ -143,12 +144,25 @@ static Brood__ReloadStatus reload_of(const struct child_record *child)
     return reload;
 }
 
+/* Returns `binding`, or NULL if the child has none. */
+static Brood__Binding *fill_binding(const struct child_record *child, Brood__Binding *binding)
+{
+    const Brood__DataLocation *data = child_binding(child);
+    if (data == NULL) return NULL;
+    brood__binding__init(binding);
+    binding->node = data->node;
+    MESSAGE_SET(binding, waits, child_awaits_data(child));
+    MESSAGE_SET(binding, rebind, data->rebind);
+    return binding;
+}
+
 char *render_child_text(const struct child_record *child, const struct node_record *node,
                         size_t *size)
 {
     Brood__Child message = BROOD__CHILD__INIT;
     Brood__LastExit last_exit;
     Brood__ReloadStatus reload = reload_of(child);
+    Brood__Binding binding;
     struct arena arena;
     arena_begin(&arena);
     Brood__ChildSpec *spec = child_unpack_spec(child, child->spec, &arena.allocator);
@@ -203,6 +217,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     MESSAGE_SET(&message, move_waits, child->rare->move_waits);
     message.move_waits_for = child->rare->move_waits_for;
     if (child->rare->reload_index != 0) message.reload = &reload;
+    message.binding = fill_binding(child, &binding);
     char *text = json_encode_text(&message.base, size);
     arena_end(&arena);
     return text;

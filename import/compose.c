@@ -228,7 +228,11 @@ static void add_option(struct service *service, cJSON *words, const char *key, c
             continue;
         }
         if (cJSON_IsObject(value)) text = text_format(import, "%s=%s", item->string, text);
-        if (strcmp(key, "volumes") == 0) text = resolve_volume(service, text);
+        if (strcmp(key, "volumes") == 0) {
+            if (!text_matches(text, ":(.*,)?ro(,|$)"))
+                draft_set_true(service->child, "placement.bind_to_data", "it writes to a volume");
+            text = resolve_volume(service, text);
+        }
         list_append(words, text_format(import, "--%s=%s", option, text));
     }
 }

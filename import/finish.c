@@ -22,6 +22,29 @@ static void convert_options(struct draft *child, const cJSON *environment)
     draft_set(child, "placement.require", constraints, "--require");
 }
 
+/* Why the child is taken to keep data on its node, or NULL. */
+static const char *find_data(const cJSON *spec)
+{
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, json_member(spec, "directories"))
+    {
+        if (json_is(item, "type", "state")) return "it has a state directory";
+    }
+    cJSON_ArrayForEach(item, json_member(json_member(spec, "sandbox"), "writable"))
+    {
+        if (text_matches(item->valuestring, "^/var/lib/.")) return "it writes below /var/lib";
+    }
+    return text_matches(json_string_or_empty(spec, "cwd"), "^/var/lib/.")
+               ? "it works below /var/lib"
+               : NULL;
+}
+
+static void bind_to_data(struct draft *child)
+{
+    const char *why = find_data(child->spec);
+    if (why != NULL) draft_set_true(child, "placement.bind_to_data", why);
+}
+
 static bool is_temporary_daemon(const struct draft *child)
 {
     return !child->is_job && text_among(json_string(child->spec, "restart"), "temporary");
@@ -167,6 +190,7 @@ void import_finish(struct import *import)
     for (guint i = 0; i < import->children->len && import->error == NULL; i++) {
         struct draft *child = import->children->pdata[i];
         convert_options(child, environment);
+        bind_to_data(child);
         judge_restart(child);
         validate(child);
         if (!child->left_out) claim_names(child, names);

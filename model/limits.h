@@ -60,7 +60,9 @@
 #define LIMIT_DEADLINE_MS 86400000
 #define LIMIT_NODES 4000 /* each has up to three connections to the leader */
 #define LIMIT_SUPERVISORS 1000
-#define LIMIT_SERVICES 10000     /* an apply that may prune looks at each */
+#define LIMIT_SERVICES 10000           /* an apply that may prune looks at each */
+#define LIMIT_RETAINED_LOCATIONS 10000 /* removed children of which the data location is kept */
+#define LIMIT_DATA_MARK_SIZE 48
 #define LIMIT_CHILDREN 200000    /* on the whole cluster: memory of a server */
 #define LIMIT_NODE_CHILDREN 4000 /* the warden's table */
 #define LIMIT_PROPOSALS 4096     /* waiting in a server's queue; more get 503 */

@@ -27,6 +27,7 @@ model_libmodel_a_SOURCES = \
 	model/spec/artifact.c model/spec/artifact.h \
 	model/spec/attributes.c model/spec/attributes.h \
 	model/spec/constraint.c model/spec/constraint.h \
+	model/spec/data_marks.c model/spec/data_marks.h \
 	model/spec/signals.c model/spec/signals.h \
 	model/spec/spec.c model/spec/spec.h \
 	model/spec/spec_diff.c model/spec/spec_diff.h \

@@ -553,8 +553,9 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
         return may_steer(trial, command->deployment_request);
     case BROOD__COMMAND__KIND_SERVICE_REQUEST: return may_request(trial, command->service_request);
     case BROOD__COMMAND__KIND_CHILD_REQUEST: {
-        bool removes = command->child_request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE;
-        return may_touch(trial, removes ? DEPLOY : OPERATE, command->child_request->name);
+        const Brood__ChildRequest *request = command->child_request;
+        bool deploys = request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE || request->rebind;
+        return may_touch(trial, deploys ? DEPLOY : OPERATE, request->name);
     }
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
         return may_change_supervisor(trial, command->put_supervisor->spec->name);

@@ -1,6 +1,7 @@
 /* invariants.c — the invariants of the state as a whole. */
 #include "model/lease_terms.h"
 #include "model/limits.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
@@ -224,6 +225,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
     if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
     if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = data_check_invariants(state);
     if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
     if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);
     if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);

@@ -4,6 +4,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/access.c raft_fsm/access.h \
 	raft_fsm/blobs.c raft_fsm/blobs.h \
 	raft_fsm/child_map.c raft_fsm/child_map.h \
+	raft_fsm/data_locations.c raft_fsm/data_locations.h \
 	raft_fsm/era.c raft_fsm/era.h \
 	raft_fsm/events.c raft_fsm/events.h \
 	raft_fsm/external_names.c \

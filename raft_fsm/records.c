@@ -5,6 +5,7 @@
 #include "model/auth/secrets.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/history.h"
 #include <string.h>
 
@@ -72,6 +73,8 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->partition = message->partition;
     spec->retain_ms = message->retain_ms;
     spec->channel = message->channel;
+    spec->bound = spec_is_bound(message);
+    spec->has_state = spec_has_state_directory(message);
     spec->level = (uint8_t)spec_level(message);
     spec->has_secrets = message->n_secrets > 0;
     for (size_t i = 0; i < message->n_secrets; i++)
@@ -418,7 +421,8 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
 
 bool child_is_unplaced(const struct child_record *child)
 {
-    return child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0';
+    return (child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0') ||
+           child_awaits_data(child);
 }
 
 bool child_wants_to_run(const struct child_record *child)
@@ -461,6 +465,15 @@ void child_set_revision(struct child_record *child, uint64_t revision)
 struct spec *child_assigned_spec(const struct child_record *child)
 {
     return child->prefetch != NULL ? child->prefetch->outgoing : child->spec;
+}
+
+bool failure_is_of_node(Brood__ChildStatus__Failure failure)
+{
+    return failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY ||
+           failure == BROOD__CHILD_STATUS__FAILURE__START_FAILED;
 }
 
 bool child_has_tried(const struct child_record *child, const char *node)

@@ -5,6 +5,7 @@
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/services/services_internal.h"
@@ -80,6 +81,7 @@ struct state *state_new(void)
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
     state->blobs = blobs_new();
+    state->retained = retained_locations_new();
     state->services = services_new();
     state->waiting_moves = waiting_moves_new();
     state->deployments = deployments_new();
@@ -108,6 +110,7 @@ void state_free(struct state *state)
     g_tree_unref(state->supervisors);
     groups_free(state->groups);
     blobs_free(state->blobs);
+    retained_locations_free(state->retained);
     waiting_moves_free(state->waiting_moves);
     deployments_free(state->deployments);
     services_free(state->services);
@@ -427,7 +430,10 @@ const char *node_unmet_constraint(const struct node_record *node, const Brood__C
     return NULL;
 }
 
-static const char *find_refusal(const struct node_record *node, bool pinned,
+/* Why a child can run on no other node. */
+enum tie { TIE_NONE, TIE_BOUND, TIE_PINNED };
+
+static const char *find_refusal(const struct node_record *node, enum tie tie,
                                 const Brood__ChildSpec *spec, const char **constraint)
 {
     if (constraint != NULL) *constraint = NULL;
@@ -438,8 +444,8 @@ static const char *find_refusal(const struct node_record *node, bool pinned,
     default: return "lost";
     }
     if (node->leaving) return "leaving";
-    if (!pinned) {
-        if (node->draining) return "draining";
+    if (tie != TIE_PINNED && node->draining) return "draining";
+    if (tie == TIE_NONE) {
         if (!node->eligible) return "not eligible";
         if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";
     }
@@ -452,17 +458,21 @@ static const char *find_refusal(const struct node_record *node, bool pinned,
 const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
                                const char **constraint)
 {
-    return find_refusal(node, false, spec, constraint);
+    return find_refusal(node, TIE_NONE, spec, constraint);
 }
 
 const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
                                const Brood__ChildSpec *spec, const char **constraint)
 {
     const char *pinned = child->rare->pinned_node;
-    if (pinned == NULL || strcmp(pinned, node->name) == 0)
-        return find_refusal(node, pinned != NULL || child->spec->follows != NULL, spec, constraint);
     if (constraint != NULL) *constraint = NULL;
-    return "it belongs to another node";
+    if (pinned != NULL && strcmp(pinned, node->name) != 0) return "it belongs to another node";
+    const char *refusal = binding_refuses(child, node);
+    if (refusal != NULL) return refusal;
+    enum tie tie = pinned != NULL || child->spec->follows != NULL ? TIE_PINNED
+                   : child_bound_node(child) != NULL              ? TIE_BOUND
+                                                                  : TIE_NONE;
+    return find_refusal(node, tie, spec, constraint);
 }
 
 void state_remember_key(struct state *state, struct idempotency *record)

@@ -36,6 +36,8 @@ struct spec {
     bool constrained : 1; /* it has placement rules */
     bool apart : 1;       /* placement.apart_from is not empty */
     bool channel : 1;
+    bool bound : 1;                              /* to its data: see data_locations.h */
+    bool has_state : 1;                          /* it has a state directory */
     bool has_readiness : 1;                      /* it is not ready as soon as it starts */
     bool has_secrets : 1, has_plain_secrets : 1; /* plain: not sealed */
     uint8_t packed[];
@@ -135,7 +137,8 @@ void child_unref(struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
-/* Whether it is pending for a known cause, and not just about to be placed. */
+/* Whether it is pending for a known cause, and not just about to be placed; or waits for its data.
+ */
 bool child_is_unplaced(const struct child_record *child);
 /* The spec that its node is to run: the outgoing one during a prefetch. Borrowed. */
 struct spec *child_assigned_spec(const struct child_record *child);
@@ -151,6 +154,8 @@ bool child_serves(const struct child_record *child);
 bool child_is_up(const struct child_record *child);
 /* Should it serve, and does not? A job never should. */
 bool child_is_missed(const struct child_record *child);
+/* Whether a start has failed for lack of something that another node may have. */
+bool failure_is_of_node(Brood__ChildStatus__Failure failure);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
 bool child_has_tried(const struct child_record *child, const char *node);
 /* The older epoch that may live on that node; 0: none. */
@@ -344,7 +349,8 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
 
 /* The same for a particular child. A replica of a per-node service is refused by all nodes but its
  * own, which takes it even while it is draining, not eligible or set aside. So does the node of a
- * follower's target; which node that is, follower_refusal decides. */
+ * follower's target; which node that is, follower_refusal decides. A child that is bound to its
+ * data is likewise refused by all other nodes, but also by its own during a drain. */
 const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
                                const Brood__ChildSpec *spec, const char **constraint);
 

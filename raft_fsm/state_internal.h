@@ -127,6 +127,8 @@ struct state {
     GHashTable *memory;       /* see memory_sums_new; its iteration order is never used */
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
+    struct retained_locations *retained; /* of the data of removed children */
+    size_t awaiting_data;                /* see child_awaits_data */
     struct waiting_moves *waiting_moves;
     struct events *events;
     struct string_cache *strings; /* of children and events */

@@ -1,6 +1,7 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
 #include "base/message.h"
 #include "base/shared_string.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/workload.h"
 #include "raft_fsm/services/services_internal.h"
@@ -69,6 +70,8 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
+    if (child_awaits_data(child))
+        state->awaiting_data = one_more ? state->awaiting_data + 1 : state->awaiting_data - 1;
     if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
     if (supervisor->record->step != SIBLINGS_IDLE)
@@ -265,6 +268,7 @@ void state_remove_child(struct state *state, const char *name)
     state->children_index = state->revision;
     state->specs_index = state->revision;
     add_child_event(state, "removed", old, NULL, NULL);
+    data_retain(state, old);
     note_departure(state, old, NULL);
     followers_note_child(state, old, NULL);
     waiting_moves_note_child(state->waiting_moves, old, NULL);

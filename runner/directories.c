@@ -77,6 +77,11 @@ static int open_below(const struct exec_context *context, Brood__Directory__Type
     return at;
 }
 
+int directory_open(const struct exec_context *context, const Brood__Directory *directory)
+{
+    return open_below(context, directory->type, directory->path, false);
+}
+
 /* `command` is F_OFD_SETLK or F_OFD_SETLKW. */
 static bool lock_path(int locks, int command, short type, const char *path, size_t size)
 {
@@ -136,6 +141,9 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         g_autofree char *path = directory_path(context, directory);
         /* A clean-up must not bring back a directory for data that is no longer here. */
         if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
+            continue;
+        /* If it is missing now, its disk may not be mounted yet: see state_marks.h. */
+        if (directory->type == BROOD__DIRECTORY__TYPE__STATE && context->order->cleanup_only)
             continue;
         /* The administrator may have closed it on purpose. */
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&

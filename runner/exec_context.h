@@ -32,6 +32,8 @@ char *exec_context_read_file(const char *path, size_t size_max);
 
 /* directories.c */
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
+/* Opens it for reading, without making it. -1 with errno. */
+int directory_open(const struct exec_context *context, const Brood__Directory *directory);
 /* Sets RUNTIME_DIRECTORY and its kin, unless the spec does. */
 void directories_export(struct exec_context *context);
 bool directories_make(struct exec_context *context, struct start_failure *failure);

@@ -1,6 +1,7 @@
 # brood-runner: the parent of a program whose spec asks for more than an exec. GLib and protobuf-c alone.
 pkglibexec_PROGRAMS += brood-runner
 brood_runner_SOURCES = \
+	runner/state_marks.c runner/state_marks.h \
 	runner/descendants.c runner/descendants.h \
 	runner/directories.c \
 	runner/execute.c \

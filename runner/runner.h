@@ -23,6 +23,7 @@ struct runner {
     struct exec_context context;
     struct task main, hook;
     bool has_children;
+    bool ended_well;         /* the program was stopped, or has exited with 0 */
     struct last_words words; /* of the newest hook */
 
     /* The warden's requests: see enum runner_request. */

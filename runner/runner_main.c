@@ -16,6 +16,7 @@
 #include "runner/descendants.h"
 #include "runner/program.h"
 #include "runner/runner.h"
+#include "runner/state_marks.h"
 #include "warden/kernel/kernel_files.h"
 #include "warden/kernel/own_cgroup.h"
 #include <errno.h>
@@ -27,6 +28,7 @@
 
 #define POLL_MS 20 /* for what gives no event: a pid file, a process that a kill has missed */
 #define PID_FILE_BYTES 4096
+#define DATA_POLL_MS 500 /* for a state directory that is missing */
 #define HOOKS(message, list) #list, (message)->list, (message)->n_##list
 
 static struct child_exit exit_of(const struct task *task)
@@ -182,9 +184,8 @@ static void remove_cleanup_file(const struct runner *runner)
 
 static bool make_context(struct runner *runner, struct start_failure *failure)
 {
-    runner->context.is_made = open_cleanup_file(runner, failure) &&
-                              directories_make(&runner->context, failure) &&
-                              sandbox_make(&runner->context, failure);
+    runner->context.is_made =
+        directories_make(&runner->context, failure) && sandbox_make(&runner->context, failure);
     return runner->context.is_made;
 }
 
@@ -221,11 +222,34 @@ static void set_cpu_weight(const Brood__RunnerOrder *order)
         exec_context_log("nice %d has no effect on other children: %s", nice, g_strerror(errno));
 }
 
+/* Waiting here, instead of failing, uses up no restarts and needs no server. False if the child is
+ * stopped meanwhile. */
+static bool await_data(struct runner *runner)
+{
+    while (is_wanted(runner)) {
+        g_autofree char *previous = runner->report.missing_data;
+        const char *missing = runner->report.missing_data =
+            state_marks_find_missing(&runner->context);
+        if (missing == NULL) return true;
+        if (g_strcmp0(missing, previous) != 0) {
+            exec_context_log("%s", missing);
+            runner_report(runner);
+        }
+        runner_wait(runner, clock_boot_ms() + DATA_POLL_MS);
+    }
+    return false;
+}
+
 static bool prepare(struct runner *runner)
 {
     struct start_failure failure;
     set_cpu_weight(runner->context.order);
-    if (!make_context(runner, &failure)) return fail(runner, failure.class, failure.reason);
+    if (!open_cleanup_file(runner, &failure)) return fail(runner, failure.class, failure.reason);
+    if (!await_data(runner)) return false;
+    if (!make_context(runner, &failure) ||
+        !state_marks_take(&runner->context, &runner->report, &failure))
+        return fail(runner, failure.class, failure.reason);
+    if (runner->report.n_marks > 0) runner_report(runner); /* before a hook writes there */
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
         return false;
     kill_all(runner); /* what they have left would be taken for the daemon */
@@ -284,6 +308,7 @@ static bool start(struct runner *runner)
         runner_wait(runner, RUNNER_FOREVER);
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), after_start), is_running))
         return false;
+    state_marks_refresh(&runner->context, &runner->report, false);
     enter(runner, BROOD__RUNNER_REPORT__STAGE__STARTED);
     return true;
 }
@@ -399,6 +424,7 @@ static void clean_up(struct runner *runner)
             runner->report.hook_trouble = g_steal_pointer(&why);
     }
     kill_all(runner);
+    state_marks_refresh(&runner->context, &runner->report, runner->ended_well);
     if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
     remove_cleanup_file(runner);
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
@@ -429,7 +455,8 @@ static _Noreturn void clean_up_late(struct runner *runner)
     struct start_failure failure;
     runner->main.status = W_EXITCODE(0, SIGKILL);
     g_hash_table_replace(runner->context.variables, g_strdup("BROOD_LATE_CLEANUP"), g_strdup("1"));
-    if (!make_context(runner, &failure)) runner->report.hook_trouble = g_strdup(failure.reason);
+    if (!open_cleanup_file(runner, &failure) || !make_context(runner, &failure))
+        runner->report.hook_trouble = g_strdup(failure.reason);
     clean_up(runner);
     if (runner->report.hook_trouble != NULL)
         exit_with_error(EXIT_FAILURE, runner->report.hook_trouble);
@@ -488,7 +515,9 @@ int main(void)
     if (!runner_connect(&runner)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
     bool started = start(&runner);
     if (started) serve(&runner);
+    bool is_stopped = !is_wanted(&runner);
     stop_processes(&runner, started);
+    runner.ended_well = is_stopped || runner.main.status == 0;
     clean_up(&runner);
     exit_as(runner.main.status);
 }

@@ -128,21 +128,26 @@ const confirmations = {
 async function childAction(kind, name) {
   let body;
   if (kind === 'move') {
-    const here = store.children.get(name)?.node;
+    const {node: here, binding} = store.children.get(name) ?? {};
     const nodes = store.nodes.filter(
-        (node) => node.name !== here && node.state === 'ready' && node.eligible !== false);
+        (node) => (node.name !== here || binding?.waits) && node.state === 'ready' && node.eligible !== false);
     const field = element('select', {}, element('option', {value: ''}, 'the best other node'),
         ...nodes.map((node) => element('option', {}, node.name)));
     const confirmed = await confirmAction({
       title: `Move ${name}?`,
-      confirm: 'Move',
-      text: `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
-          'under the same name.',
+      confirm: binding ? 'Move without its data' : 'Move',
+      danger: Boolean(binding),
+      text: binding
+          ? `It is bound to its data on ${binding.node}, and brood moves no data. ` +
+              'It starts with whatever the chosen node has, which may be nothing.'
+          : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
+              'under the same name.',
       field,
       fieldLabel: 'To'
     });
     if (!confirmed) return;
     body = field.value ? {node: field.value} : undefined;
+    if (binding) body = {...body, rebind: true};
   } else if (confirmations[kind] && !(await confirmAction(confirmations[kind](name)))) {
     return;
   }

@@ -214,6 +214,7 @@ export class ChildDrawer {
                   spec.placement.same_node_as)
             ]
           : null,
+      child.binding ? ['Bound to', `its data on ${child.binding.node}`] : null,
       ['PID', child.pid ? String(child.pid) : '–'],
       ['running', 'stopping'].includes(child.state) && child.started_at
           ? ['Running for', timeElement(child.started_at, formatAge)]

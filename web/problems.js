@@ -5,8 +5,8 @@ import {describeExit, formatDuration, plural} from './format.js';
 
 const grace_ms = 3000; // a child that is about to be placed is no problem yet
 const starting_max_ms = 60000;
-const shown_elsewhere =
-    new Set(['no_leader', 'nodes_lost', 'nodes_set_aside']); // alarms shown here in more detail
+const shown_elsewhere = // alarms shown here in more detail
+    new Set(['no_leader', 'nodes_lost', 'nodes_set_aside', 'data_unavailable']);
 const warning_titles = {
   maintenance: 'Maintenance is on',
   long_lease: 'A failover waits for an earlier lease',
@@ -205,7 +205,8 @@ function childProblems(children, nodes, now) {
                            .map((node) => node.name));
   const found = [];
   for (const child of children.values()) {
-    if (!hasProblem(child, now)) continue;
+    if (child.binding?.waits) found.push(dataProblem(child, nodes));
+    if (child.binding?.waits || !hasProblem(child, now)) continue;
     // The node's own line covers these.
     if ((child.state === 'unknown' || child.state === 'lost') && away.has(child.node)) continue;
     const {one, level, weight} = problem_states[child.state];
@@ -222,6 +223,16 @@ function childProblems(children, nodes, now) {
         reason, childAction(child, drained), more));
   }
   return found;
+}
+
+// Never grouped: each reason has the command for that child.
+function dataProblem({name, binding, reason}, nodes) {
+  const home = nodes.find((node) => node.name === binding.node);
+  const action = ['drained', 'draining'].includes(home?.state)
+      ? {kind: 'undrain', node: home.name, label: `Undrain ${home.name}`}
+      : {kind: 'open', child: name, label: 'Open'};
+  return problem(`child/${name}/data`, 'bad', 86, name,
+      `${name} waits for its data on ${binding.node}`, reason, action);
 }
 
 function childAction(child, drained) {

@@ -2,6 +2,7 @@
 #include "agent/start/launch.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
+#include "model/spec/data_marks.h"
 #include "model/spec/spec.h"
 #include "runner/program.h"
 
@@ -72,8 +73,8 @@ static void wrap_for_warden(struct launch_order *order, Brood__RunnerOrder *inne
     if (*pids > 0) *pids += 1;
 }
 
-void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak,
-                           const char *cleanup_file)
+void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec,
+                           const Brood__ChildStatus *status, bool weak, const char *cleanup_file)
 {
     struct warden_start *start = &order->message;
     message_autofree Brood__RunnerOrder *inner = inner_order_new(order, spec);
@@ -81,6 +82,7 @@ void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *s
     g_autofree char *socket = start->notify
                                   ? g_strdup(g_environ_getenv(order->variables, "NOTIFY_SOCKET"))
                                   : launch_name_notify_socket();
+    DATA_MARKS_COPY(inner, status);
     wrap_for_warden(order, inner, weak, cleanup_file);
     order->variables = g_environ_setenv(order->variables, "NOTIFY_SOCKET", socket, TRUE);
     start->notify = 1;

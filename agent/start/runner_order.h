@@ -8,10 +8,10 @@
 
 /* Call it once, before any other: the runner is installed beside the program `warden`. */
 void runner_order_locate(const char *warden);
-/* `weak`: the node has no cgroups. `cleanup_file` has the start's OwedCleanup; NULL: it has none.
- */
-void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec, bool weak,
-                           const char *cleanup_file);
+/* `status` has the marks of its state directories. `weak`: the node has no cgroups. `cleanup_file`
+ * has the start's OwedCleanup; NULL: it has none. */
+void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec,
+                           const Brood__ChildStatus *status, bool weak, const char *cleanup_file);
 /* All that is needed to clean up after `order`, which must not have been rewritten yet. For
  * message_free; NULL if the spec needs no clean-up. */
 Brood__OwedCleanup *runner_order_owed_cleanup(const struct launch_order *order,

@@ -11,11 +11,14 @@
 
 static struct {
     char *node;
+    bool rebind;
 } options;
 
 static const struct cli_option move_options[] = {
     {"to", 0, OPTION_TEXT(&options.node, "NODE"), "Target node (default: any other node)"},
     {"node", 0, OPTION_TEXT(&options.node, "NODE"), NULL},
+    {"rebind", 0, OPTION_FLAG(&options.rebind),
+     "Leave the child's data behind, and bind it to whatever data the target node has"},
     {0},
 };
 
@@ -268,8 +271,9 @@ static int run_move(const struct invocation *call)
         return command_fail(EXIT_USAGE, "give the node once: as the second word, or by --to");
     const char *node = call->count == 2 ? call->arguments[1] : options.node;
     g_autoptr(cJSON) json = cJSON_CreateObject();
-    cJSON_AddStringToObject(json, "node", node);
-    g_autofree char *body = node == NULL ? NULL : cJSON_PrintUnformatted(json);
+    if (node != NULL) cJSON_AddStringToObject(json, "node", node);
+    if (options.rebind) cJSON_AddTrueToObject(json, "rebind");
+    g_autofree char *body = json->child == NULL ? NULL : cJSON_PrintUnformatted(json);
     return send_and_await(call->api, call->arguments, 1, &action, body);
 }
 
@@ -277,7 +281,11 @@ const struct command move_command = {
     .name = "move",
     .summary = "Move a child to another node",
     .usage = "NAME [NODE] [OPTION...]",
-    .description = "Stops a child, then starts it on another node: brood move web n3",
+    .description =
+        "Stops a child, then starts it on another node: brood move web n3\n\n"
+        "brood moves no data, so a child that is bound to its data needs --rebind. Copy\n"
+        "the data first, while the child is stopped. With the child's own node, --rebind\n"
+        "accepts what is there now, for example after a reinstallation or a restore.",
     .arguments = {1, 2},
     .options = {move_options, action_options},
     .run = run_move,

@@ -90,6 +90,24 @@ static void print_node(const char *name, const struct api_response *response)
     else printf("%s: %s\n", name, state == NULL ? "accepted" : state);
 }
 
+/* Whether the drain stops the child until the node is undrained. */
+static bool is_left_with_data(const cJSON *child)
+{
+    const cJSON *binding = json_member(child, "binding");
+    return cJSON_IsObject(binding) && !json_true(binding, "rebind") && !wait_stays_down(child);
+}
+
+static void name_bound(const cJSON *children, const char *node)
+{
+    const cJSON *child = NULL;
+    cJSON_ArrayForEach(child, children)
+    {
+        if (is_left_with_data(child))
+            fprintf(stderr, "%s is bound to its data on %s: it is stopped, and not moved\n",
+                    name_of(child), node);
+    }
+}
+
 /* Reports which of `moved`, the children that ran on the node, no other node takes. */
 static int name_unplaced(struct api *api, const cJSON *moved)
 {
@@ -102,7 +120,9 @@ static int name_unplaced(struct api *api, const cJSON *moved)
         const char *name = name_of(child);
         g_auto(api_response) response = {0};
         /* Those that are starting elsewhere are not waited for. */
-        if (!wait_child(api, name, &wait, &response) && response.exit_code == EXIT_NOT_PLACED) {
+        if (wait_child(api, name, &wait, &response)) continue;
+        if (response.exit_code == EXIT_NOT_PLACED ||
+            (is_left_with_data(response.json) && json_is(response.json, "state", "backoff"))) {
             exit_code = command_fail(EXIT_NOT_PLACED, "%s runs nowhere now: %s", name,
                                      json_string(response.json, "reason"));
         }
@@ -124,6 +144,7 @@ static int run_drain(const struct invocation *call)
     struct api_request request = {.method = "POST", .path = path, .body = body};
     if (!pages_get(api, there, 0, 0, &children)) return api_fail(&children);
     if (!api_send(api, &request, &response)) return api_fail(&response);
+    name_bound(pages_items(&children), name);
     if (options.no_wait) drain_print_overrides(api, name, &children.index);
     else if (!drain_wait(api, name, children.index, options.timeout_ms, &response))
         return api_fail(&response);
@@ -139,6 +160,7 @@ const struct command drain_command = {
     .description =
         "Moves all children off a node and places none there until 'brood undrain'.\n"
         "The replicas of a service move only as fast as its availability budget allows.\n"
+        "A child that is bound to its data is stopped, and starts again after 'brood undrain'.\n"
         "Exits with 5 if a child fits on no other node, and with 4 if a replica waits\n"
         "for a peer that has failed. The drain stays in force in both cases.",
     .arguments = {1, 1},

@@ -133,6 +133,8 @@ const struct cli_option spec_options[] = {
      "Prefer nodes that match (repeatable)"},
     {"same-node-as", 0, SPEC(field_text, "placement.same_node_as", "NAME"),
      "Run on the node of this child, and follow it when it moves"},
+    {"bind-to-data", 0, SPEC(field_flag, "placement.bind_to_data", NULL),
+     "Start only on the node where it ran first, which has its data"},
     {"supervisor", 0, SPEC(field_text, "supervisor", "NAME"),
      "Supervisor of the child (default: 'default')"},
     {"group", 'g', SPEC(field_texts, "groups", "NAME"), "Add the child to this group (repeatable)"},

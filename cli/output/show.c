@@ -288,6 +288,10 @@ void show_child(const cJSON *child)
     const cJSON *reload = json_member(child, "reload");
     field("last reload", "%s",
           json_string_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
+    const cJSON *binding = json_member(child, "binding");
+    if (cJSON_IsObject(binding))
+        field("bound to", "its data on %s%s", json_string_or(binding, "node", ""),
+              json_true(binding, "rebind") ? "; its next start rebinds it" : "");
     field("desired", "%s", json_string_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
     field("address", "%s", json_string_or(child, "address", ""));

@@ -15,6 +15,11 @@ static bool is_to_run(enum wait_goal goal)
     return goal == WAIT_RUNNING || goal == WAIT_MOVED;
 }
 
+static bool awaits_data(const cJSON *child)
+{
+    return json_true(json_member(child, "binding"), "waits");
+}
+
 enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
 {
     if (goal == WAIT_REMOVED) return child == NULL ? WAIT_REACHED : WAIT_ON;
@@ -90,7 +95,8 @@ static char *describe_unreachable(const char *name, const cJSON *child, enum wai
 bool wait_is_unplaced(const cJSON *child)
 {
     const char *reason = json_string(child, "reason");
-    return json_is(child, "state", "pending") && reason != NULL && *reason != '\0';
+    return (json_is(child, "state", "pending") && reason != NULL && *reason != '\0') ||
+           awaits_data(child);
 }
 
 bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t limit_ms,
@@ -112,7 +118,8 @@ bool wait_for_change(struct api *api, const char *path, uint64_t index, int64_t 
 enum wait_own wait_own_time(const cJSON *child, uint64_t *first_fencing_token)
 {
     uint64_t fencing_token = (uint64_t)json_number(child, "fence");
-    if (json_is(child, "state", "starting") && json_number(child, "pid") > 0) {
+    if (json_is(child, "state", "starting") && json_number(child, "pid") > 0 &&
+        !awaits_data(child)) {
         if (*first_fencing_token == 0) *first_fencing_token = fencing_token;
         return *first_fencing_token == fencing_token ? WAIT_OWN_START : WAIT_OWN_NONE;
     }

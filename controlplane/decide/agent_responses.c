@@ -1,8 +1,10 @@
 #include "controlplane/decide/agent_responses.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
+#include "model/spec/data_marks.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/records.h"
+#include <string.h>
 
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *name, uint64_t index)
@@ -51,6 +53,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
     add_artifacts(assignment, child);
+    if (child->rare->data != NULL && strcmp(child->rare->data->node, child->node) == 0)
+        DATA_MARKS_COPY(assignment, child->rare->data);
     assignment->has_handoff = assignment->has_handoff_within_ms = child->rare->handoff_index != 0;
     assignment->handoff = child->rare->handoff_index;
     assignment->handoff_within_ms = child->rare->handoff_within_ms;

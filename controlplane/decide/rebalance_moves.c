@@ -84,7 +84,7 @@ static bool count_begun(const struct child_record *child, void *data)
 bool rebalance_may_move(const struct child_record *child)
 {
     return child->node != NULL && !rebalance_is_leaving(child) &&
-           child->rare->pinned_node == NULL && !child->rare->surge &&
+           child->rare->pinned_node == NULL && !child->spec->bound && !child->rare->surge &&
            child->spec->follows == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && !child->held &&

@@ -241,7 +241,7 @@ static bool may_place(const struct round *round, const struct child_record *chil
 
 static void decide_placement(struct round *round, const struct child_record *child)
 {
-    char reason[256];
+    char reason[LIMIT_TEXT_BYTES];
     /* No wait is longer than this: a later time is of a clock that was set back, or ran ahead on
      * another server. */
     bool sound = child->rare->not_before_ms <= round->at_ms + LIMIT_RESTART_WAIT_MS;

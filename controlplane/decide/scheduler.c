@@ -6,6 +6,7 @@
 #include "model/limits.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/followers.h"
 #include "raft_fsm/memory.h"
 #include "raft_fsm/placement_warnings.h"
@@ -449,18 +450,22 @@ static char *refusal_text(const struct candidate *candidate, const struct child_
                : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
 }
 
-static struct candidate *choose_pinned(struct scheduler *scheduler,
-                                       const struct child_record *child,
-                                       const Brood__ChildSpec *spec, char *reason, size_t size)
+/* For a child that can run on the node `only`, and on no other. */
+static struct candidate *choose_only(struct scheduler *scheduler, const struct child_record *child,
+                                     const Brood__ChildSpec *spec, const char *only, char *reason,
+                                     size_t size)
 {
-    struct candidate *own = find_named(scheduler, child->rare->pinned_node);
+    struct candidate *own = find_named(scheduler, only);
     if (own != NULL) {
         guint at = (guint)(own - &g_array_index(scheduler->candidates, struct candidate, 0));
         if (find_best(scheduler, child, spec, at, at + 1) != NULL) return own;
     }
     g_autofree char *why = own != NULL ? refusal_text(own, child) : g_strdup("removed");
-    g_snprintf(reason, size, "it can run only on '%s', which does not fit: %s",
-               child->rare->pinned_node, why);
+    g_autofree char *text =
+        child_bound_node(child) != NULL
+            ? binding_wait_reason(child, own != NULL ? own->node : NULL, why)
+            : g_strdup_printf("it can run only on '%s', which does not fit: %s", only, why);
+    g_strlcpy(reason, text, size);
     return NULL;
 }
 
@@ -486,8 +491,9 @@ static struct candidate *choose_following(struct scheduler *scheduler,
 static struct candidate *choose(struct scheduler *scheduler, const struct child_record *child,
                                 const Brood__ChildSpec *spec, char *reason, size_t size)
 {
-    if (child->rare->pinned_node != NULL)
-        return choose_pinned(scheduler, child, spec, reason, size);
+    const char *only =
+        child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
+    if (only != NULL) return choose_only(scheduler, child, spec, only, reason, size);
     if (follower_is_tied(scheduler->state, child))
         return choose_following(scheduler, child, spec, reason, size);
     struct candidate *best = find_first_ranked(scheduler, child);

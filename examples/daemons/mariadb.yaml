@@ -4,7 +4,9 @@ command: [/usr/sbin/mariadbd]
 user: mysql
 umask: "0007"
 placement: {require: [mariadb-data]}  # a label of the node that has the data
-directories: [{type: runtime, path: mysqld}]
+directories:
+  - {type: runtime, path: mysqld}
+  - {type: state, path: mysql}  # binds it to its data
 process: {rlimits: {nofile: "32768"}}
 ports: {sql: 3306}
 ready: {type: notify, timeout_ms: 900000}

@@ -5,6 +5,7 @@ user: rabbitmq
 umask: "0027"
 cwd: /var/lib/rabbitmq
 placement: {require: [rabbitmq-data]}  # a label of the node that has the data, which is filed under the host's name
+directories: [{type: state, path: rabbitmq}]  # binds it to its data
 process: {rlimits: {nofile: "65536"}}
 ports: {amqp: 5672}
 ready: {type: notify, timeout_ms: 600000}

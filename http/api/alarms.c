@@ -5,6 +5,7 @@
 #include "http/http_thread.h"
 #include "model/json/json.h"
 #include "model/lease_terms.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/era.h"
 
 #include <string.h>
@@ -208,6 +209,11 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     if (bad.aside > 0) {
         raise_alarm(&alarms, "nodes_set_aside", "nodes that are set aside: %u; %s: %s", bad.aside,
                     bad.first_aside->name, bad.first_aside->aside_reason);
+    }
+    if (state_awaiting_data(state) > 0) {
+        raise_alarm(&alarms, "data_unavailable",
+                    "children that wait for their data: %zu; 'brood status' names them",
+                    state_awaiting_data(state));
     }
     if (status->leads) of_agent_certificates(&alarms, state);
     if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);

@@ -310,14 +310,17 @@ static void delete_done(struct request *request, struct apply_result *result)
     else child_wait_start(request, NULL, MHD_HTTP_NO_CONTENT, response_empty);
 }
 
-static void act(struct request *request, Brood__ChildRequest__Kind kind, char *node, char *signal)
+/* `move` and `signal` may be NULL. */
+static void act(struct request *request, Brood__ChildRequest__Kind kind,
+                const Brood__MoveRequest *move, char *signal)
 {
     Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
     Brood__Condition condition;
     if (!request_condition(request, &condition, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     command.kind = kind;
-    command.node = node;
+    if (move != NULL) command.node = move->node;
+    if (move != NULL && move->rebind) MESSAGE_SET(&command, rebind, true);
     command.signal = signal;
     request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
                   kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? delete_done : action_done);
@@ -353,7 +356,7 @@ void children_move(struct request *request)
     child_wait_include_move(request);
     message_autofree Brood__MoveRequest *body =
         request_decode(request, &brood__move_request__descriptor);
-    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body->node, NULL);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body, NULL);
 }
 
 void children_reload(struct request *request)

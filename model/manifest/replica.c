@@ -1,6 +1,7 @@
 #include "model/manifest/replica.h"
 #include "base/hash.h"
 #include "model/limits.h"
+#include "model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
 
@@ -47,9 +48,8 @@ const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_ports; i++)
         if (spec->ports[i]->value != 0) return "it has a fixed port";
-    for (size_t i = 0; i < spec->n_directories; i++)
-        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__STATE)
-            return "both would write to its state directory";
+    if (spec_has_state_directory(spec)) return "both would write to its state directory";
+    if (spec_is_bound(spec)) return "it is bound to its data";
     if (spec->process != NULL && spec->process->pid_file != NULL)
         return "both would write to its pid file";
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";

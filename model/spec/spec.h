@@ -38,6 +38,10 @@ bool spec_uses_notify(const Brood__ChildSpec *spec);
 /* Is the child killed when its node's lease ends (partition policy `fence`)? */
 bool spec_ends_with_lease(const Brood__ChildSpec *spec);
 
+bool spec_has_state_directory(const Brood__ChildSpec *spec);
+/* Does the child start only where its data is? See placement.bind_to_data. */
+bool spec_is_bound(const Brood__ChildSpec *spec);
+
 /* These parts of a spec, or their defaults; never NULL. */
 const Brood__Process *spec_process(const Brood__ChildSpec *spec);
 const Brood__Sandbox *spec_sandbox(const Brood__ChildSpec *spec);

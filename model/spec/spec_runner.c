@@ -69,6 +69,20 @@ bool spec_needs_cleanup(const Brood__ChildSpec *spec)
     return spec_hooks(spec)->n_after_stop > 0;
 }
 
+bool spec_has_state_directory(const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; i < spec->n_directories; i++)
+        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__STATE) return true;
+    return false;
+}
+
+bool spec_is_bound(const Brood__ChildSpec *spec)
+{
+    if (spec->placement != NULL && spec->placement->has_bind_to_data)
+        return spec->placement->bind_to_data;
+    return spec_has_state_directory(spec);
+}
+
 bool spec_can_reload(const Brood__ChildSpec *spec)
 {
     return spec_reload(spec)->n_commands > 0 || spec_reload(spec)->signal != NULL;

@@ -2,7 +2,9 @@
 #include "base/message.h"
 #include "model/json/json.h"
 #include "model/limits.h"
+#include "model/spec/data_marks.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/data_locations.h"
 #include <string.h>
 
 /* A child whose local restart budget was spent waits before it is tried again, longer each time. */
@@ -256,6 +258,7 @@ static struct child_record *without_node(struct state *state, const struct child
         child_copy_status(next, status);
         handoff_apply_end(state, next, status);
     }
+    data_apply_end(next, status);
     handoff_give_up(state, next, "its node was lost before it answered");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && next->prefetch == NULL;
@@ -280,6 +283,19 @@ static struct child_record *without_node(struct state *state, const struct child
     return next;
 }
 
+/* Its data location is kept, so that must be up to date. */
+static void release_removed(struct state *state, const struct child_record *child,
+                            const Brood__ChildStatus *status)
+{
+    if (child->rare->data != NULL) {
+        struct child_record *next = child_copy(child);
+        data_apply_end(next, status);
+        state_store_child(state, next, NULL);
+        child = next;
+    }
+    state_remove_child(state, child->name);
+}
+
 void child_release(struct state *state, const struct child_record *child, enum release_reason why,
                    const Brood__ChildStatus *status)
 {
@@ -289,7 +305,7 @@ void child_release(struct state *state, const struct child_record *child, enum r
     uint32_t ends;
     note_outcomes(state, child, status);
     if (child->removing) {
-        state_remove_child(state, child->name);
+        release_removed(state, child, status);
         return;
     }
     bool was_wanted;
@@ -365,6 +381,9 @@ bool check_report(const struct state *state, const Brood__Report *command,
     }
     for (size_t i = 0; i < command->report->n_children; i++) {
         const Brood__ChildStatus *status = command->report->children[i];
+        if (!data_marks_are_valid(status->marks, status->n_marks))
+            return fault_set(&result->fault, FAULT_INVALID, "/children", "'%s' has invalid marks",
+                             status->name);
         if (!status->ended && !is_state_of_live(status->state)) {
             return fault_set(&result->fault, FAULT_INVALID, "/children",
                              "'%s' cannot be %s while its assignment goes on", status->name,
@@ -419,7 +438,9 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     if (status->incarnation < child->incarnation) return false; /* older than what is known */
     bool hands_over = handoff_has_changes(child, status);
     bool unchanged = is_unchanged(child, status);
-    if (unchanged && !hands_over && !prefetch_has_changes(child, status)) return false;
+    if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
+        !data_has_changes(child, status))
+        return false;
     note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     uint32_t ends = child_note_ends(next, child, status);
@@ -434,6 +455,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     }
     handoff_apply_status(state, next, status);
     prefetch_apply_status(state, next, status);
+    data_apply_status(next, status);
     bool moves = next->want_down && !child->want_down;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     state_store_child(state, next, unchanged && !moves ? NULL : type);
@@ -512,6 +534,7 @@ static void assign(struct state *state, const struct child_record *child,
     string_set(&next->rare->handoff_error, NULL);
     child_end_overlap(next, item->node); /* its agent kills the older one before */
     child_settle(state, next);
+    data_follow_assignment(state, next);
     state_store_child(state, next, "assigned");
 }
 

@@ -7,6 +7,7 @@
 #include "model/spec/spec.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>
@@ -213,7 +214,7 @@ static void replace_spec(const struct state *state, struct child_record *next, s
 }
 
 /* The new child takes over the assignment that is ending, so the name cannot run twice. It inherits
- * nothing else. */
+ * nothing else, except for the location of its data. */
 static struct child_record *successor_of(struct state *state, const struct child_record *removed,
                                          struct spec *spec)
 {
@@ -226,6 +227,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     STRINGS_CLEAR(next->rare, joined);
     STRINGS_CLEAR(next->rare, kept_folders);
     child_set_handoff_state(next, NULL, 0);
+    if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);
     penalties_forget(state, next->name);
     shared_string_set(&next->reason, "it starts once the removed child of this name has stopped");
@@ -255,6 +257,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
                                         : NULL;
     if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
     next->rare->surge = live != NULL;
+    data_inherit(state, next);
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
         child_set_revision(next, live->lineage.revision);
@@ -307,7 +310,8 @@ static void update_assigned(struct state *state, struct child_record *next,
 {
     next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
     if (next->want_down || next->prefetch != NULL) return;
-    if (restarts) {
+    /* A runner that waits for the data does not learn that the child is no longer bound. */
+    if (restarts || (child_awaits_data(next) && !next->spec->bound)) {
         shared_string_set(&next->reason, REASON_UPDATED);
         child_want_down(state, next, -1);
         return;
@@ -342,6 +346,7 @@ static void child_update(struct state *state, const struct child_record *old,
     if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
     if (next->node == NULL) update_idle(state, next, step, changes_life);
     else update_assigned(state, next, step, restarts);
+    data_follow_spec(state, next);
     state_store_child(state, next, "updated");
     g_free(alone.reason);
     arena_end(&arena);
@@ -426,9 +431,24 @@ static bool check_move_to(const struct state *state, const struct child_record *
                      constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
 }
 
-static bool check_move(const struct state *state, const struct child_record *child, const char *to,
-                       struct fault *fault)
+static bool check_binding(const struct state *state, const struct child_record *child,
+                          const char *to, struct fault *fault)
 {
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
+    return fault_set(
+        fault, FAULT_CONFLICT, "/rebind",
+        "'%s' is bound to its data on '%s', and brood moves no data; 'brood move %s%s%s "
+        "--rebind' starts it with whatever data the new node has",
+        child->name, binding->node, child->name, to != NULL ? " " : "", to != NULL ? to : "");
+}
+
+static bool check_move(const struct state *state, const struct child_record *child,
+                       const Brood__ChildRequest *command, struct fault *fault)
+{
+    const char *to = command->node;
+    bool ends_wait = command->rebind && child_awaits_data(child);
+    if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
     if (child->rare->pinned_node != NULL) {
         return fault_set(
             fault, FAULT_CONFLICT, "",
@@ -436,29 +456,32 @@ static bool check_move(const struct state *state, const struct child_record *chi
             "this one belongs to '%s'",
             child->name, child->spec->service, child->rare->pinned_node);
     }
-    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !ends_wait) {
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is temporary, and such a child is not moved", child->name);
     }
     if (child->spec->follows != NULL) {
         const char *node = state_target_node(state, child->spec->follows);
-        if (to != NULL ? g_strcmp0(to, node) != 0 : !follower_is_left_behind(state, child))
+        if (to != NULL ? g_strcmp0(to, node) != 0
+                       : !follower_is_left_behind(state, child) && !ends_wait)
             return fault_set(fault, FAULT_CONFLICT, "",
                              "'%s' runs on the same node as '%s': move that one, and it follows",
                              child->name, child->spec->follows);
         to = node;
     }
+    if (!command->rebind && !check_binding(state, child, to, fault)) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
     if (to != NULL) return check_move_to(state, child, spec, apart, to, fault);
-    if (child->node == NULL) return true;
+    const Brood__DataLocation *binding = child_binding(child);
+    const char *from = binding != NULL ? binding->node : child->node;
+    if (from == NULL) return true;
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (strcmp(at.node->name, child->node) != 0 &&
-            !g_hash_table_contains(apart, at.node->name) &&
+        if (strcmp(at.node->name, from) != 0 && !g_hash_table_contains(apart, at.node->name) &&
             state_node_refuses(at.node, spec, NULL) == NULL &&
             state_memory_fits(state, at.node, child))
             return true;
-    return fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'", child->node,
+    return fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'", from,
                      child->name);
 }
 
@@ -493,8 +516,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
                          child->name);
     }
     switch (command->kind) {
-    case BROOD__CHILD_REQUEST__KIND__MOVE:
-        return check_move(state, child, command->node, &result->fault);
+    case BROOD__CHILD_REQUEST__KIND__MOVE: return check_move(state, child, command, &result->fault);
     case BROOD__CHILD_REQUEST__KIND__RELOAD: return check_reload(state, child, &result->fault);
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
         if (child->node == NULL || child->pid == 0) {
@@ -564,9 +586,15 @@ static const char *apply_restart(struct state *state, const struct child_record 
 }
 
 static const char *apply_move(struct state *state, const struct child_record *old,
-                              struct child_record *next, const char *node)
+                              struct child_record *next, const Brood__ChildRequest *command)
 {
-    if (node != NULL && old->node != NULL && strcmp(node, old->node) == 0 && !old->want_down) {
+    const char *node = command->node;
+    bool is_there = node != NULL && g_strcmp0(node, old->node) == 0 && !old->want_down;
+    /* One that runs on the target has found its data, so there is nothing else to accept. */
+    bool rebinds = command->rebind && child_binding(old) != NULL &&
+                   !(is_there && old->state == BROOD__CHILD_STATE__RUNNING);
+    if (next->rare->data != NULL) next->rare->data->rebind = rebinds;
+    if (is_there && !rebinds) {
         if (!old->rare->move_waits) return NULL;
         child_cancel_move(state, next);
         return "move";
@@ -575,7 +603,10 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     STRINGS_CLEAR(next->rare, tried_nodes); /* the operator overrides them */
     string_set(&next->rare->avoid_node, node == NULL ? old->node : NULL);
     if (old->node != NULL && !old->want_down) child_request_move(state, old, next);
-    return "move";
+    if (rebinds && old->node == NULL && old->state == BROOD__CHILD_STATE__PENDING &&
+        old->rare->turn != TURN(WAITS))
+        child_set_idle(next, BROOD__CHILD_STATE__PENDING); /* its reason is out of date */
+    return rebinds ? "rebind" : "move";
 }
 
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,
@@ -597,9 +628,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
     case BROOD__CHILD_REQUEST__KIND__START: event = apply_start(state, old, next); break;
     case BROOD__CHILD_REQUEST__KIND__STOP: event = apply_stop(state, old, next); break;
     case BROOD__CHILD_REQUEST__KIND__RESTART: event = apply_restart(state, old, next); break;
-    case BROOD__CHILD_REQUEST__KIND__MOVE:
-        event = apply_move(state, old, next, command->node);
-        break;
+    case BROOD__CHILD_REQUEST__KIND__MOVE: event = apply_move(state, old, next, command); break;
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
         string_set(&next->rare->signal, command->signal);
         next->rare->signal_index = state->revision;

@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/rollout.h"
 #include <string.h>
 
@@ -152,6 +153,7 @@ void era_record_strays(struct state *state, const char *node,
     for (guint i = 0; i < strays->len; i++) {
         const Brood__LiveChild *live = strays->pdata[i];
         state_add_stray(state, live->name, node, live->epoch);
+        data_follow_stray(state, node, live);
     }
 }
 

@@ -81,6 +81,7 @@ static void stay(struct state *state, struct child_record *next)
     next->wanted_index = state->revision;
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
+    if (next->rare->data != NULL) next->rare->data->rebind = false;
     string_set(&next->rare->handoff_error, "it was asked to move, and chose to stay");
     state_note_child(state, next, "handoff_ignored", next->rare->handoff_error);
 }

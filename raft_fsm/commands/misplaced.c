@@ -75,13 +75,15 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
         bool tied = target == NULL && child->spec->follows != NULL;
         bool pinned = child->rare->pinned_node != NULL;
         bool stays = child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-        const uint8_t kind[] = {unmet != NULL, stays, tied};
+        const uint8_t kind[] = {unmet != NULL, stays, tied, child->spec->bound};
         const char *subject = unmet != NULL ? unmet : entry != NULL ? entry : target;
         *cause = hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), subject) | 1;
         reason = pinned  ? g_strdup_printf("%s; it belongs to this node, and stays", why)
                  : stays ? g_strdup_printf("%s; it is temporary, and stays", why)
-                 : tied  ? g_strdup_printf("%s; it follows another child, and stays", why)
-                         : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
+                 : child->spec->bound
+                     ? g_strdup_printf("%s; it is bound to its data, and stays", why)
+                 : tied ? g_strdup_printf("%s; it follows another child, and stays", why)
+                        : g_strdup_printf("%s; 'brood move %s' moves it", why, child->name);
     }
     arena_end(&arena);
     return reason;

@@ -1,6 +1,7 @@
 /* moves.c — drains and moves under the availability budget. A replica that may not be stopped yet
  * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. */
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/services/budget.h"
 #include <string.h>
 
@@ -24,6 +25,7 @@ void child_cancel_move(const struct state *state, struct child_record *next)
 {
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
+    if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_end_move_wait(next);
     child_settle(state, next);
 }
@@ -106,7 +108,8 @@ void moves_advance(struct state *state)
 static bool follower_must_leave(const struct state *state, const struct child_record *child)
 {
     if (state_node(state, child->node)->draining) return !follower_is_with_target(state, child);
-    return follower_is_left_behind(state, child) &&
+    const Brood__DataLocation *binding = child_binding(child);
+    return follower_is_left_behind(state, child) && (binding == NULL || binding->rebind) &&
            child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
 }
 

@@ -200,6 +200,11 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
         step->reason = g_strdup_printf("%s; it is temporary, and stays", why);
         return;
     }
+    if (spec_is_bound(put->spec)) {
+        step->reason = g_strdup_printf("%s; it is bound to its data, and %s", why,
+                                       step->restarts ? "cannot start again" : "stays");
+        return;
+    }
     const char *other = left_behind      ? target_node
                         : target == NULL ? find_other_node(puts, put, apart)
                                          : NULL;

@@ -4,16 +4,6 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 
-/* What is missing on one node may be there on another. */
-static bool is_of_its_node(Brood__ChildStatus__Failure failure)
-{
-    return failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
-           failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
-           failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT ||
-           failure == BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY ||
-           failure == BROOD__CHILD_STATUS__FAILURE__START_FAILED;
-}
-
 static void add_tried(struct child_record *next, const char *node)
 {
     Brood__ChildRare *rare = next->rare;
@@ -24,7 +14,8 @@ static void add_tried(struct child_record *next, const char *node)
 
 bool child_tries_elsewhere(const struct state *state, struct child_record *next)
 {
-    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY || !is_of_its_node(next->failure))
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
+        !failure_is_of_node(next->failure))
         return false;
     add_tried(next, next->previous_node);
     if (next->rare->n_tried_nodes >= LIMIT_TRIED_NODES) return false;
@@ -41,7 +32,7 @@ bool child_tries_elsewhere(const struct state *state, struct child_record *next)
 bool child_may_start_later(const struct child_record *next)
 {
     return next->has_run && next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
-           is_of_its_node(next->failure);
+           failure_is_of_node(next->failure);
 }
 
 char *child_tried_reason(const struct child_record *child, const char *reason)

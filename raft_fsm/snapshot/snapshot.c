@@ -1,6 +1,7 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "base/little_endian.h"
 #include "base/message.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/state_internal.h"
@@ -33,6 +34,7 @@ struct snapshot {
     GArray *proposers;
     GPtrArray *idempotency; /* Brood__SnapshotIdempotency * */
     GArray *names;          /* struct kept_name */
+    GPtrArray *retained;    /* Brood__SnapshotDataLocation * */
 };
 
 /* ------------------------------------------------------------------ taking */
@@ -189,6 +191,7 @@ struct snapshot *snapshot_take(const struct state *state)
     keep_tokens(snapshot, state);
     keep_blobs(snapshot, state);
     keep_idempotency(snapshot, state);
+    snapshot->retained = data_snapshot(state);
     snapshot->names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
     g_array_set_clear_func(snapshot->names, clear_kept_name);
     state_each_refreshed(state, 0, keep_name, snapshot->names);
@@ -269,6 +272,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_ptr_array_unref(snapshot->servers);
     g_ptr_array_unref(snapshot->tokens);
     g_ptr_array_unref(snapshot->blobs);
+    g_ptr_array_unref(snapshot->retained);
     g_ptr_array_unref(snapshot->strays);
     g_free(snapshot->header.cluster_id);
     g_free(snapshot->header.removed_servers);
@@ -505,6 +509,7 @@ enum part {
     PART_CHILDREN,
     PART_DEPLOYMENTS,
     PART_NAMES,
+    PART_RETAINED,
     PART_EVENTS,
     PART_PROPOSERS,
     PART_IDEMPOTENCY,
@@ -523,6 +528,7 @@ static size_t part_count(const struct snapshot *snapshot, unsigned part)
     case PART_CHILDREN: return name_set_count(snapshot->children);
     case PART_DEPLOYMENTS: return snapshot->deployments->len;
     case PART_NAMES: return snapshot->names->len;
+    case PART_RETAINED: return snapshot->retained->len;
     case PART_EVENTS: return snapshot->events->len;
     case PART_PROPOSERS: return snapshot->proposers->len;
     case PART_IDEMPOTENCY: return snapshot->idempotency->len;
@@ -597,6 +603,10 @@ static void append_next(const struct snapshot *snapshot, struct run *run)
         deployment_append(run->bytes, snapshot->deployments->pdata[at], snapshot->children);
         break;
     case PART_NAMES: append_name(run->bytes, snapshot->names, at); break;
+    case PART_RETAINED:
+        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_DATA_LOCATION,
+                  snapshot->retained->pdata[at]);
+        break;
     case PART_EVENTS: append_event(run->bytes, g_ptr_array_index(snapshot->events, at)); break;
     case PART_PROPOSERS:
         append_proposer(run->bytes, &g_array_index(snapshot->proposers, struct proposer, at));

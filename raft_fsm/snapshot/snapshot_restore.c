@@ -3,6 +3,7 @@
 #include "base/little_endian.h"
 #include "base/message.h"
 #include "model/spec/artifact.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/format.h"
@@ -293,6 +294,8 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY:
         return restore_idempotency(state, record->idempotency);
     case BROOD__SNAPSHOT_RECORD__KIND_NAME: return restore_name(state, record->name);
+    case BROOD__SNAPSHOT_RECORD__KIND_DATA_LOCATION:
+        return data_restore(state, record->data_location);
     default: return "it holds a record of a kind that this version does not know";
     }
 }

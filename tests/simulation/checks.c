@@ -21,6 +21,11 @@ struct history {
     uint64_t epoch; /* of the newest start */
     uint32_t incarnation;
     unsigned node, starts;
+    /* Of a bound child: where its program was last executed (0: nowhere yet), and in which epoch.
+     */
+    unsigned data_node;
+    uint64_t data_epoch;
+    unsigned rebinds; /* that were requested, and have not been used */
 };
 
 static struct {
@@ -122,13 +127,20 @@ static void check_alone(const struct task *task)
     }
 }
 
-static void check_fence_grows(const struct task *task)
+static struct history *history_of(const char *name)
 {
-    struct history *history = g_hash_table_lookup(checks.histories, task->name);
+    struct history *history = g_hash_table_lookup(checks.histories, name);
     if (history == NULL) {
         history = g_new0(struct history, 1);
-        g_hash_table_insert(checks.histories, g_strdup(task->name), history);
-    } else {
+        g_hash_table_insert(checks.histories, g_strdup(name), history);
+    }
+    return history;
+}
+
+static void check_fence_grows(const struct task *task)
+{
+    struct history *history = history_of(task->name);
+    if (history->starts > 0) {
         bool grows = task->epoch > history->epoch ||
                      (task->epoch == history->epoch && task->incarnation > history->incarnation);
         /* The older of two overlapping epochs restarts on its node, with its older token. A
@@ -191,6 +203,27 @@ static const struct state *newest_state(void)
         if (newest == NULL || state_revision(state) > state_revision(newest)) newest = state;
     }
     return newest;
+}
+
+/* An older copy of the state may not know where a child has run, so a recovery ends this check. */
+void checks_executed(const struct task *task)
+{
+    const struct state *state = newest_state();
+    const struct child_record *child = state != NULL ? state_child(state, task->name) : NULL;
+    if (child == NULL || !child->spec->bound || checks.recovered_at != 0) return;
+    struct history *history = history_of(task->name);
+    if (task->epoch <= history->data_epoch) return;
+    if (history->data_node == task->node) {
+        coverage_count(COVERED_BACK_AT_DATA);
+    } else if (history->data_node != 0 && history->rebinds > 0) {
+        coverage_count(COVERED_REBOUND);
+        history->rebinds--;
+    } else if (history->data_node != 0) {
+        world_fail("%s is bound to its data on n%u, and runs on n%u without a rebind", task->name,
+                   history->data_node, task->node);
+    }
+    history->data_node = task->node;
+    history->data_epoch = task->epoch;
 }
 
 void checks_will_end(const struct task *task)
@@ -285,6 +318,8 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     rollout_checks_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
+    } else if (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST) {
+        if (command->child_request->rebind) history_of(command->child_request->name)->rebinds++;
     } else if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {
         fake_channels_recovered(state);
     } else if (command->kind_case == BROOD__COMMAND__KIND_REPORT) {

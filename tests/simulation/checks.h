@@ -18,6 +18,8 @@ void checks_close(void);
 void checks_began(const struct task *task);
 void checks_will_end(const struct task *task);
 void checks_ended(const struct task *task);
+/* The exec of a main process has succeeded. */
+void checks_executed(const struct task *task);
 /* A node's lease has ended, and its warden is alive. */
 void checks_lease_ended(unsigned node);
 /* Ignores violations on this node, which cannot fence in time and so is outside the assumptions. */

@@ -79,6 +79,30 @@ void logs_notify(struct logs *logs, const char *name)
     (void)name;
 }
 
+struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
+                                   const struct supervisor *supervisor,
+                                   void (*found)(const char *name, void *data), void *data)
+{
+    (void)loop, (void)data_dir, (void)supervisor, (void)found, (void)data;
+    return (struct data_watch *)&nothing;
+}
+
+void data_watch_close(struct data_watch *watch)
+{
+    (void)watch;
+}
+
+bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status)
+{
+    (void)watch, (void)status;
+    return false;
+}
+
+void data_watch_forget(struct data_watch *watch, const char *name)
+{
+    (void)watch, (void)name;
+}
+
 struct channels *channels_open(uv_loop_t *loop)
 {
     (void)loop;

@@ -218,6 +218,7 @@ static void execute(void *data)
         struct process_behaviour behaviour =
             process_behaviour(task->name, task->epoch, task->incarnation);
         task->executed = true;
+        checks_executed(task);
         for (unsigned i = 0; i < behaviour.grandchildren; i++)
             task_new(kernel, task->cgroup, false);
         if (behaviour.lives != MOMENT_NEVER) {

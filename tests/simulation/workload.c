@@ -323,7 +323,7 @@ static char *draw_spec(const char *name)
     return g_strdup_printf(
         "{\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT "\"],"
         "\"restart\":\"%s\",\"shutdown_ms\":%d,\"partition\":\"%s\",\"retain_ms\":20000,"
-        "\"channel\":%s,\"handoff_timeout_ms\":1000,"
+        "\"channel\":%s,\"handoff_timeout_ms\":1000,\"placement\":{\"bind_to_data\":%s},"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
         name, supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name,
         random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
@@ -331,7 +331,8 @@ static char *draw_spec(const char *name)
         name_hash / 101 % 6 == 0    ? "hold"
         : process_may_overlap(name) ? "overlap"
                                     : "fence",
-        name_hash / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(name_hash / 7 % 3));
+        name_hash / 211 % 2 == 0 ? "true" : "false", name_hash / 1009 % 5 == 0 ? "true" : "false",
+        2 + (unsigned)(name_hash / 7 % 3));
 }
 
 /* An external name; it is refreshed only when it happens to be drawn again. */
@@ -373,6 +374,7 @@ static void draw_submission(void)
     } else if (choice < 85) {
         command =
             workload_child(name, BROOD__CHILD_REQUEST__KIND__MOVE, choice % 2 == 0 ? node : NULL);
+        MESSAGE_SET(command->child_request, rebind, choice % 3 == 0);
     } else if (choice < 92) {
         command = workload_child(name, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL);
     } else if (choice < 98) {

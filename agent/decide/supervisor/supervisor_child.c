@@ -1,6 +1,7 @@
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/decide/exit_reason.h"
 #include "base/message.h"
+#include "model/spec/data_marks.h"
 #include "model/spec/signals.h"
 #include "model/spec/spec.h"
 #include <glib.h>
@@ -218,6 +219,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     g_clear_pointer(&status->reload_trouble, g_free);
     status->has_reloaded_index = FALSE;
     status->reloaded_index = 0;
+    DATA_MARKS_COPY(status, assignment);
     restart_history_clear(&child->history);
     child->history.streak = assignment->streak;
     free_ports(status);
@@ -483,6 +485,9 @@ static void show_starting(struct child *child)
         child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
     status->last_failure = g_strdup(child->why);
     set_reason(child, reason);
+    if (status->runner == NULL || status->runner->missing_data == NULL) return;
+    show_failure(child, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
+    set_reason(child, status->runner->missing_data);
 }
 
 bool child_show_unready(struct child *child, const char *why)

@@ -2,6 +2,7 @@
  * runner; and the adoption of the processes that a new agent finds. */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "base/message.h"
+#include "model/spec/data_marks.h"
 #include "model/spec/spec.h"
 
 static bool is_same(const struct child *child, const struct supervisor_event *event)
@@ -135,6 +136,8 @@ static bool step_runner(struct supervisor *supervisor, struct child *child,
     }
     message_free(status->runner);
     status->runner = message_copy(&report->base);
+    /* They must outlast this report, which the next start replaces. */
+    if (report->n_marks > 0) DATA_MARKS_COPY(status, report);
     if (child->state != CHILD_STARTING && child->state != CHILD_RUNNING) return true;
     if (report->has_failure) {
         child_note_failing(child, report->failure, report->reason != NULL ? report->reason : "");

@@ -186,6 +186,7 @@ static const struct decision {
     {"placement.apart_from", "", "'placement':{'apart_from':['db']}", false},
     {"placement.same_node_as", "", "'placement':{'same_node_as':'db'}", false},
     {"placement.strategy", "", "'placement':{'strategy':'ring'}", false},
+    {"placement.bind_to_data", "", "'placement':{'bind_to_data':false}", false},
     {"partition", "", "'partition':'hold'", true}, /* its keeper is told at the start */
     {"retain_ms", "", "'retain_ms':1", false},
     {"channel", "", "'channel':true", true},

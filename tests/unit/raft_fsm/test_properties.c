@@ -59,6 +59,20 @@ static void add_random_placement(GRand *random, Brood__ChildSpec *spec)
     spec->placement->same_node_as = g_strdup_printf("c%d", g_rand_int_range(random, 0, 4));
 }
 
+/* By a state directory, by the field, or not at all. */
+static void bind_randomly(GRand *random, Brood__ChildSpec *spec)
+{
+    if (g_rand_int_range(random, 0, 4) == 0) {
+        spec->directories = g_new(Brood__Directory *, 1);
+        spec->directories[spec->n_directories++] =
+            message_of(&brood__directory__descriptor, "{'type':'state','path':'db'}");
+    }
+    if (g_rand_int_range(random, 0, 4) == 0) {
+        if (spec->placement == NULL) spec->placement = message_new(&brood__placement__descriptor);
+        MESSAGE_SET(spec->placement, bind_to_data, g_rand_boolean(random));
+    }
+}
+
 static Brood__Command *random_put(GRand *random, const char *name)
 {
     char program[16];
@@ -87,6 +101,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
         command->put_child->spec->channel = true;
     }
     add_random_placement(random, command->put_child->spec);
+    bind_randomly(random, command->put_child->spec);
     if (g_rand_int_range(random, 0, 5) == 0)
         command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));
     return command;
@@ -110,8 +125,10 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
     case 2: {
         char node[4];
         g_snprintf(node, sizeof node, "n%d", g_rand_int_range(random, 1, 5));
-        return child_request(name, (Brood__ChildRequest__Kind)g_rand_int_range(random, 0, 6),
-                             g_rand_boolean(random) ? node : NULL);
+        Brood__ChildRequest__Kind kind = (Brood__ChildRequest__Kind)g_rand_int_range(random, 0, 6);
+        Brood__Command *command = child_request(name, kind, g_rand_boolean(random) ? node : NULL);
+        MESSAGE_SET(command->child_request, rebind, g_rand_boolean(random));
+        return command;
     }
     case 3:
     case 4: {
@@ -134,9 +151,12 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
             command->report->report->children[0]->limit_reached = true;
         }
         Brood__ChildStatus *status = command->report->report->children[0];
+        MESSAGE_SET(status, keeps_files, g_rand_boolean(random));
         if (reported == BROOD__CHILD_STATE__FAILED) {
             status->has_failure = true;
             status->failure = (Brood__ChildStatus__Failure)g_rand_int_range(random, 0, 7);
+        } else if (reported == BROOD__CHILD_STATE__STARTING && g_rand_boolean(random)) {
+            MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__DATA_MISSING);
         } else if (!ended && g_rand_boolean(random)) {
             status->limits_in_force = g_new0(char *, 1);
             status->limits_in_force[status->n_limits_in_force++] = g_strdup("memory:cgroup1");

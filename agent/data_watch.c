@@ -1,0 +1,119 @@
+#include "agent/data_watch.h"
+#include "base/files/directory_files.h"
+#include <fcntl.h>
+#include <string.h>
+
+#define SWEEP_MS 2000
+#define SWEEP_CHILDREN 64 /* so that an idle agent stays idle, however many children it has */
+
+struct data_watch {
+    char *directory; /* the parent of all data directories */
+    const struct supervisor *supervisor;
+    void (*found)(const char *name, void *data);
+    void *data;
+    GHashTable *with_files; /* names */
+    uv_timer_t timer;
+    uv_work_t work;
+    GPtrArray *batch; /* names; belongs to the other thread during a sweep, else NULL */
+    char *after;      /* the last name of a full batch; NULL: begin with the first */
+    bool closing, timer_closed;
+};
+
+static bool read_directory(const struct data_watch *watch, const char *name)
+{
+    g_autofree char *path = g_build_filename(watch->directory, name, NULL);
+    return directory_has_files(AT_FDCWD, path);
+}
+
+static void free_if_unused(struct data_watch *watch)
+{
+    if (!watch->timer_closed || watch->batch != NULL) return;
+    g_hash_table_unref(watch->with_files);
+    g_free(watch->directory);
+    g_free(watch->after);
+    g_free(watch);
+}
+
+/* Leaves in the batch those that have files. */
+static void sweep(uv_work_t *work)
+{
+    const struct data_watch *watch = work->data;
+    for (guint i = watch->batch->len; i > 0; i--)
+        if (!read_directory(watch, watch->batch->pdata[i - 1]))
+            g_ptr_array_remove_index_fast(watch->batch, i - 1);
+}
+
+static void on_swept(uv_work_t *work, int status)
+{
+    struct data_watch *watch = work->data;
+    g_autoptr(GPtrArray) names = g_steal_pointer(&watch->batch);
+    (void)status;
+    for (guint i = 0; !watch->closing && i < names->len; i++)
+        if (supervisor_status(watch->supervisor, names->pdata[i]) != NULL &&
+            g_hash_table_add(watch->with_files, g_strdup(names->pdata[i])))
+            watch->found(names->pdata[i], watch->data);
+    free_if_unused(watch);
+}
+
+static void add_to_batch(const struct supervisor_child_view *view, void *data)
+{
+    struct data_watch *watch = data;
+    if (watch->batch->len < SWEEP_CHILDREN && view->status != NULL && view->status->has_pid &&
+        g_strcmp0(view->name, watch->after) > 0 &&
+        !g_hash_table_contains(watch->with_files, view->name))
+        g_ptr_array_add(watch->batch, g_strdup(view->name));
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct data_watch *watch = timer->data;
+    if (watch->batch != NULL) return; /* the disk is slow */
+    watch->batch = g_ptr_array_new_with_free_func(g_free);
+    supervisor_each(watch->supervisor, add_to_batch, watch);
+    g_clear_pointer(&watch->after, g_free);
+    if (watch->batch->len == SWEEP_CHILDREN)
+        watch->after = g_strdup(watch->batch->pdata[SWEEP_CHILDREN - 1]);
+    if (watch->batch->len == 0) g_clear_pointer(&watch->batch, g_ptr_array_unref);
+    else uv_queue_work(timer->loop, &watch->work, sweep, on_swept);
+}
+
+struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
+                                   const struct supervisor *supervisor,
+                                   void (*found)(const char *name, void *data), void *data)
+{
+    struct data_watch *watch = g_new0(struct data_watch, 1);
+    watch->directory = g_build_filename(data_dir, "data", NULL);
+    watch->supervisor = supervisor;
+    watch->found = found;
+    watch->data = data;
+    watch->with_files = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    uv_timer_init(loop, &watch->timer);
+    watch->timer.data = watch->work.data = watch;
+    uv_timer_start(&watch->timer, on_timer, SWEEP_MS, SWEEP_MS);
+    return watch;
+}
+
+static void on_closed(uv_handle_t *timer)
+{
+    struct data_watch *watch = timer->data;
+    watch->timer_closed = true;
+    free_if_unused(watch);
+}
+
+void data_watch_close(struct data_watch *watch)
+{
+    if (watch == NULL) return;
+    watch->closing = true;
+    uv_close((uv_handle_t *)&watch->timer, on_closed);
+}
+
+bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status)
+{
+    return status->ended ? read_directory(watch, status->name)
+                         : g_hash_table_contains(watch->with_files, status->name);
+}
+
+void data_watch_forget(struct data_watch *watch, const char *name)
+{
+    g_hash_table_remove(watch->with_files, name);
+}

@@ -1,0 +1,25 @@
+/* data_watch.h — finds out which children keep files in their BROOD_DATA_DIR. The servers must know
+ * that beforehand, to say what stays behind when the node is lost. A few running children are
+ * examined every two seconds, on another thread. All calls and `found` are on the loop's thread. */
+#ifndef BROOD_AGENT_DATA_WATCH_H
+#define BROOD_AGENT_DATA_WATCH_H
+
+#include "agent/decide/supervisor/supervisor.h"
+#include <uv.h>
+
+struct data_watch;
+/* `data_dir` is the agent's. Borrows the supervisor until the close. `found` is called when a child
+ * is first seen to have files. */
+struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
+                                   const struct supervisor *supervisor,
+                                   void (*found)(const char *name, void *data), void *data);
+/* The loop must run afterwards. Accepts NULL. */
+void data_watch_close(struct data_watch *watch);
+
+/* Whether the child of this status is known to have files. If it has ended, this reads its
+ * directory, because that report is the last one. */
+bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status);
+/* The child has left the node. */
+void data_watch_forget(struct data_watch *watch, const char *name);
+
+#endif

@@ -1,0 +1,474 @@
+/* Children that are bound to their data: the state machine and the leader's decisions together. */
+#include "base/message.h"
+#include "controlplane/decide/agent_responses.h"
+#include "controlplane/decide/rebalance.h"
+#include "model/limits.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/data_locations.h"
+#include "raft_fsm/era.h"
+#include "raft_fsm/tokens.h"
+#include "tests/unit/controlplane/decisions.h"
+#include <string.h>
+
+#define STATE_DIRECTORY "'directories':[{'type':'state','path':'db'}]"
+#define BOUND(value) "'placement':{'bind_to_data':" #value "}"
+#define CHILD(state) BROOD__CHILD_STATE__##state
+#define REQUEST(kind) child_request("db", BROOD__CHILD_REQUEST__KIND__##kind, NULL)
+#define NODE(kind) BROOD__NODE_CHANGE__KIND__##kind
+#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
+
+static const struct child_record *db(void)
+{
+    return state_child(state, "db");
+}
+
+static void must(Brood__Command *command)
+{
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
+static Brood__ChildStatus *status_of(Brood__Command *command)
+{
+    return command->report->report->children[0];
+}
+
+static void put(const char *fields)
+{
+    g_autofree char *text = g_strdup_printf("{'name':'db','command':['/bin/db'],%s}", fields);
+    Brood__Command *command = put_child("db", "/bin/db");
+    message_free(command->put_child->spec);
+    command->put_child->spec = message_of(&brood__child_spec__descriptor, text);
+    spec_canonicalise(command->put_child->spec);
+    must(command);
+}
+
+/* Lets the leader decide, after any back-off. Returns the node of "db", or "nowhere". */
+static const char *place(void)
+{
+    GPtrArray *reasons = g_ptr_array_new();
+    round_at(state_at_ms(state) + LIMIT_RESTART_WAIT_MS);
+    reconciler_flush_reasons(reconciler, reasons);
+    for (guint i = 0; i < reasons->len; i++)
+        must(reasons->pdata[i]);
+    g_ptr_array_unref(reasons);
+    return db()->node != NULL ? db()->node : "nowhere";
+}
+
+static void runs(void)
+{
+    Brood__Command *command = report(state, "db", CHILD(RUNNING), false);
+    MESSAGE_SET(status_of(command), started_at, 1);
+    must(command);
+}
+
+static void ends(void)
+{
+    must(report(state, "db", CHILD(STOPPED), true));
+}
+
+/* "db" runs on n1, and n2 is empty. */
+static void start_on_n1(const char *fields)
+{
+    add_node("n1", "a"), add_node("n2", "b");
+    put(fields);
+    ck_assert_str_eq(place(), "n1");
+    runs();
+}
+
+static Brood__Command *move(const char *node, bool rebind)
+{
+    Brood__Command *command = child_request("db", BROOD__CHILD_REQUEST__KIND__MOVE, node);
+    MESSAGE_SET(command->child_request, rebind, rebind);
+    return command;
+}
+
+static void ck_waits(const char *words)
+{
+    ck_assert_str_eq(place(), "nowhere");
+    ck_assert_msg(strstr(db()->reason, words) != NULL, "'%s' is not in: %s", words, db()->reason);
+    ck_assert_uint_eq(state_awaiting_data(state), 1);
+}
+
+/* The reason of the newest event of that type, or NULL. */
+static const char *event_reason(const char *type)
+{
+    const struct events *events = state_events(state);
+    for (uint64_t at = events_end_position(events); at > events_first_position(events); at--)
+        if (strcmp(events_at(events, at - 1)->type, type) == 0)
+            return events_at(events, at - 1)->reason;
+    return NULL;
+}
+
+static void restore_from_snapshot(void)
+{
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    state_free(state);
+    state = snapshot_restore(bytes->data, bytes->len, NULL);
+    ck_assert_ptr_nonnull(state);
+}
+
+static const struct {
+    const char *fields, *after_crashes;
+} specs[] = {
+    {STATE_DIRECTORY, "n1"},
+    {BOUND(true), "n1"},
+    {STATE_DIRECTORY "," BOUND(false), "n2"},
+    {"'directories':[{'type':'cache','path':'db'}]", "n2"},
+};
+
+START_TEST(a_crash_loop_moves_only_a_child_that_is_not_bound)
+{
+    start_on_n1(specs[_i].fields);
+    must(report_spent(state, "db"));
+    ck_assert_str_eq(place(), specs[_i].after_crashes);
+}
+END_TEST
+
+START_TEST(it_waits_for_its_lost_node_and_the_state_refuses_any_other)
+{
+    start_on_n1(_i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY ",'partition':'overlap'");
+    must(node_change("n1", NODE(LOST)));
+    ck_waits("its data is on 'n1', which is unavailable (lost)");
+    ck_waits("'brood move db --rebind'");
+    must(assign(state, "db", "n2"));
+    ck_assert_ptr_null(db()->node);
+    restore_from_snapshot();
+    ck_assert_uint_eq(state_awaiting_data(state), 1);
+    must(register_node("n1", "n1", "another boot"));
+    ck_assert_str_eq(place(), "n1");
+    ck_assert_uint_eq(state_awaiting_data(state), 0);
+}
+END_TEST
+
+START_TEST(a_reinstalled_node_counts_only_once_an_operator_accepts_it)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(node_change("n1", NODE(LOST)));
+    if (_i == 1) {
+        must(node_change("n1", NODE(REMOVE_NODE)));
+        ck_waits("unavailable (removed)");
+    }
+    must(register_node("n1", "another id", "another boot"));
+    ck_waits("'brood move db n1 --rebind'");
+    must(assign(state, "db", "n1"));
+    must(REQUEST(RESTART));
+    ck_assert_int_eq(apply_code(state, move("n1", false)), FAULT_CONFLICT);
+    ck_waits("reinstalled");
+    must(move("n1", true));
+    ck_assert_str_eq(place(), "n1");
+    ck_assert_str_eq(child_binding(db())->agent_id, "another id");
+}
+END_TEST
+
+START_TEST(a_drain_stops_it_until_the_node_is_undrained)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(node_change("n1", NODE(DRAIN)));
+    ends();
+    ck_waits("'brood undrain n1' starts it");
+    must(node_change("n1", NODE(UNDRAIN)));
+    ck_assert_str_eq(place(), "n1");
+}
+END_TEST
+
+START_TEST(its_node_takes_it_while_set_aside_and_a_rebalance_leaves_it)
+{
+    start_on_n1(STATE_DIRECTORY);
+    ck_assert(!rebalance_may_move(db()));
+    must(node_change("n1", NODE(SET_ASIDE)));
+    must(REQUEST(STOP));
+    ends();
+    must(REQUEST(START));
+    ck_assert_str_eq(place(), "n1");
+}
+END_TEST
+
+START_TEST(a_move_needs_rebind_and_then_goes_to_its_target_alone)
+{
+    start_on_n1(STATE_DIRECTORY);
+    add_node("n3", "c");
+    ck_assert_int_eq(apply_code(state, move(NULL, false)), FAULT_CONFLICT);
+    ck_assert_int_eq(apply_code(state, move("n2", false)), FAULT_CONFLICT);
+    must(move("n2", true));
+    must(node_change("n2", NODE(SILENT)));
+    ends();
+    ck_waits("it is to be rebound to 'n2'");
+    must(node_change("n2", NODE(HEARD)));
+    ck_assert_str_eq(place(), "n2");
+    ck_assert_str_eq(event_reason("data_left_behind"),
+                     "its data stays on 'n1': brood moves no data");
+    must(report_spent(state, "db"));
+    ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
+START_TEST(a_rebind_without_a_target_takes_another_node_and_can_be_cancelled)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(REQUEST(STOP));
+    ends();
+    must(move(NULL, true));
+    if (_i == 1) must(move("n1", false));
+    must(REQUEST(START));
+    ck_assert_str_eq(place(), _i == 1 ? "n1" : "n2");
+}
+END_TEST
+
+START_TEST(a_rebind_needs_the_right_to_deploy)
+{
+    start_on_n1(STATE_DIRECTORY);
+    struct apply_result made =
+        apply(state, create_token("{'name':'o','rules':[{'right':'operate','scope':'all'}]}"));
+    g_autofree char *id = g_strdup(made.token->token->id);
+    apply_result_clear(&made);
+    ck_assert_int_eq(apply_code(state, by_token(id, move("n1", false))), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, by_token(id, move("n2", true))), FAULT_FORBIDDEN);
+}
+END_TEST
+
+START_TEST(the_field_changes_without_a_restart_and_binds_it_where_it_runs)
+{
+    start_on_n1(BOUND(true));
+    put(BOUND(false));
+    ck_assert(!db()->want_down && child_binding(db()) == NULL);
+    must(move("n2", false));
+    ends();
+    ck_assert_str_eq(place(), "n2");
+    runs();
+    put(BOUND(true));
+    ck_assert(!db()->want_down);
+    ck_assert_str_eq(child_binding(db())->node, "n2");
+}
+END_TEST
+
+START_TEST(a_new_constraint_does_not_move_it)
+{
+    start_on_n1(STATE_DIRECTORY);
+    put(STATE_DIRECTORY ",'placement':{'require':['zone == b']}");
+    ck_assert(!db()->want_down);
+    ck_assert_ptr_nonnull(strstr(db()->reason, "it is bound to its data, and stays"));
+    must(REQUEST(RESTART));
+    ends();
+    ck_waits("constraint not met 'zone == b'");
+}
+END_TEST
+
+START_TEST(it_follows_another_child_only_when_it_is_rebound)
+{
+    add_node("n1", "a"), add_node("n2", "b");
+    run_child(state, "web", "n1");
+    put(STATE_DIRECTORY ",'placement':{'same_node_as':'web'}");
+    ck_assert_str_eq(place(), "n1");
+    runs();
+    must(child_request("web", BROOD__CHILD_REQUEST__KIND__MOVE, "n2"));
+    must(report(state, "web", CHILD(STOPPED), true));
+    must(assign(state, "web", "n2"));
+    ck_assert(!db()->want_down);
+    ck_assert_ptr_nonnull(strstr(db()->reason, "it is bound to its data, and stays"));
+    if (_i == 1) {
+        must(report_spent(state, "db"));
+        ck_waits("it follows 'web'");
+    }
+    ck_assert_int_eq(apply_code(state, move(NULL, false)), FAULT_CONFLICT);
+    must(move(NULL, true));
+    if (_i == 0) ends();
+    ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
+START_TEST(it_returns_to_its_data_after_a_release_that_had_no_state_directory)
+{
+    start_on_n1(STATE_DIRECTORY);
+    put("'description':'a mistake'");
+    ends();
+    ck_assert_str_eq(place(), "n1");
+    must(report_spent(state, "db"));
+    ck_assert_str_eq(place(), "n2");
+    runs();
+    put(STATE_DIRECTORY);
+    ends();
+    ck_assert_str_eq(place(), "n1");
+}
+END_TEST
+
+START_TEST(a_first_start_that_fails_binds_nothing_but_a_later_one_stays)
+{
+    add_node("n1", "a"), add_node("n2", "b"), add_node("n3", "c");
+    put(STATE_DIRECTORY);
+    ck_assert_str_eq(place(), "n1");
+    for (int i = 0; i < 2; i++) {
+        Brood__Command *failed = report(state, "db", CHILD(FAILED), true);
+        MESSAGE_SET(status_of(failed), failure, FAILURE(BAD_COMMAND));
+        must(failed);
+        ck_assert_str_eq(place(), "n2");
+        if (i == 1) break;
+        runs();
+        must(REQUEST(RESTART));
+        ends();
+        ck_assert_str_eq(place(), "n2");
+    }
+}
+END_TEST
+
+START_TEST(a_node_that_is_lost_before_its_first_report_may_have_data)
+{
+    add_node("n1", "a"), add_node("n2", "b");
+    put(STATE_DIRECTORY);
+    ck_assert_str_eq(place(), "n1");
+    must(node_change("n1", NODE(LOST)));
+    ck_waits("its data is on 'n1'");
+}
+END_TEST
+
+START_TEST(a_new_child_of_the_same_name_finds_the_data_of_the_removed_one)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(REQUEST(REMOVE));
+    if (_i == 1) put(STATE_DIRECTORY); /* while the old one is stopping */
+    ends();
+    restore_from_snapshot();
+    must(node_change("n1", NODE(DRAIN)));
+    put(STATE_DIRECTORY);
+    reconciler_rebuild(reconciler, state);
+    ck_waits("its data is on 'n1'");
+}
+END_TEST
+
+START_TEST(only_the_newest_locations_of_removed_children_are_kept)
+{
+    for (unsigned i = 0; i <= LIMIT_RETAINED_LOCATIONS; i++) {
+        g_autofree char *name = g_strdup_printf("job-%u", i);
+        Brood__DataLocation location = BROOD__DATA_LOCATION__INIT;
+        Brood__SnapshotDataLocation retained = BROOD__SNAPSHOT_DATA_LOCATION__INIT;
+        location.node = location.agent_id = (char *)"n1";
+        retained.name = name;
+        retained.location = &location;
+        if (data_restore(state, &retained) != NULL) ck_abort();
+    }
+    g_autoptr(GPtrArray) kept = data_snapshot(state);
+    ck_assert_uint_eq(kept->len, LIMIT_RETAINED_LOCATIONS);
+    ck_assert_str_eq(((Brood__SnapshotDataLocation *)kept->pdata[0])->name, "job-1");
+}
+END_TEST
+
+START_TEST(a_replica_of_a_per_node_service_waits_on_a_reinstalled_node)
+{
+    add_node("n1", "a");
+    must(apply_manifest(
+        "{'children':[{'name':'log','count':'per_node','command':['/bin/log']," STATE_DIRECTORY
+        "}]}"));
+    round_at(0);
+    must(report(state, "log-n1", CHILD(RUNNING), false));
+    must(node_change("n1", NODE(LOST)));
+    ck_assert_ptr_null(state_child(state, "log-n1"));
+    must(register_node("n1", "another id", "another boot"));
+    round_at(0);
+    ck_assert_ptr_null(state_child(state, "log-n1")->node);
+    must(assign(state, "log-n1", NULL));
+    Brood__Command *accept = child_request("log-n1", BROOD__CHILD_REQUEST__KIND__MOVE, "n1");
+    MESSAGE_SET(accept->child_request, rebind, true);
+    must(accept);
+    round_at(0);
+    ck_assert_str_eq(state_child(state, "log-n1")->node, "n1");
+}
+END_TEST
+
+static size_t marks_in_assignment(void)
+{
+    struct agent_assignments collected;
+    agent_assignments_collect(&collected, state, db()->node, 0);
+    message_autofree Brood__Assignments *response = agent_assignments_response(&collected);
+    agent_assignments_clear(&collected);
+    return response->assignments[0]->n_marks;
+}
+
+static Brood__Command *with_mark(Brood__Command *command)
+{
+    Brood__ChildStatus *status = status_of(command);
+    status->marks = g_new(Brood__DataMark *, 1);
+    status->marks[status->n_marks++] =
+        message_of(&brood__data_mark__descriptor, "{'path_hash':1,'mark':'a','filled':true}");
+    return command;
+}
+
+START_TEST(marks_reach_the_next_epoch_until_it_is_rebound)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(with_mark(report_spent(state, "db")));
+    ck_assert_str_eq(place(), "n1");
+    ck_assert_uint_eq(marks_in_assignment(), 1);
+    Brood__Command *missing = with_mark(report(state, "db", CHILD(STARTING), false));
+    MESSAGE_SET(status_of(missing), failure, FAILURE(DATA_MISSING));
+    must(missing);
+    ck_assert_uint_eq(state_awaiting_data(state), 1);
+    must(move("n1", true));
+    ck_assert(db()->want_down);
+    must(with_mark(report(state, "db", CHILD(STOPPED), true)));
+    ck_assert_str_eq(place(), "n1");
+    ck_assert_uint_eq(marks_in_assignment(), 0);
+}
+END_TEST
+
+START_TEST(an_event_says_what_an_unbound_child_leaves_behind)
+{
+    start_on_n1(_i == 2 ? STATE_DIRECTORY "," BOUND(false) : BOUND(false));
+    Brood__Command *command = report(state, "db", CHILD(RUNNING), false);
+    MESSAGE_SET(status_of(command), keeps_files, _i == 1);
+    must(command);
+    must(node_change("n1", NODE(LOST)));
+    ck_assert_str_eq(place(), "n2");
+    const char *reason = event_reason("data_left_behind");
+    if (_i == 0) ck_assert_ptr_null(reason);
+    else ck_assert_ptr_nonnull(strstr(reason, "BROOD_DATA_DIR stay on 'n1'"));
+}
+END_TEST
+
+START_TEST(a_recovery_learns_of_a_rebind_that_the_copy_has_missed)
+{
+    start_on_n1(STATE_DIRECTORY);
+    uint64_t later_epoch = state_revision(state) + 10;
+    must(era_command_new(state, state_at_ms(state) + 60000, NULL));
+    Brood__Command *n2 = register_node("n2", "n2", "boot");
+    Brood__AgentRegistration *registration = n2->register_node->registration;
+    registration->past = message_new(&brood__agent_past__descriptor);
+    registration->children = g_new(Brood__LiveChild *, 1);
+    registration->children[registration->n_children++] =
+        message_of(&brood__live_child__descriptor, "{'name':'db'}");
+    MESSAGE_SET(registration->children[0], epoch, later_epoch);
+    must(n2);
+    must(register_node("n1", "n1", "boot"));
+    must(settle_era_command(state));
+    must(register_node("n2", "n2", "boot")); /* it has killed that process */
+    ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
+TCase *data_tests(void)
+{
+    TCase *tests = tcase_create("data");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, a_crash_loop_moves_only_a_child_that_is_not_bound, 0,
+                        G_N_ELEMENTS(specs));
+    tcase_add_loop_test(tests, it_waits_for_its_lost_node_and_the_state_refuses_any_other, 0, 2);
+    tcase_add_loop_test(tests, a_reinstalled_node_counts_only_once_an_operator_accepts_it, 0, 2);
+    tcase_add_test(tests, a_drain_stops_it_until_the_node_is_undrained);
+    tcase_add_test(tests, its_node_takes_it_while_set_aside_and_a_rebalance_leaves_it);
+    tcase_add_test(tests, a_move_needs_rebind_and_then_goes_to_its_target_alone);
+    tcase_add_loop_test(tests, a_rebind_without_a_target_takes_another_node_and_can_be_cancelled, 0,
+                        2);
+    tcase_add_test(tests, a_rebind_needs_the_right_to_deploy);
+    tcase_add_test(tests, the_field_changes_without_a_restart_and_binds_it_where_it_runs);
+    tcase_add_test(tests, a_new_constraint_does_not_move_it);
+    tcase_add_loop_test(tests, it_follows_another_child_only_when_it_is_rebound, 0, 2);
+    tcase_add_test(tests, it_returns_to_its_data_after_a_release_that_had_no_state_directory);
+    tcase_add_test(tests, a_first_start_that_fails_binds_nothing_but_a_later_one_stays);
+    tcase_add_test(tests, a_node_that_is_lost_before_its_first_report_may_have_data);
+    tcase_add_loop_test(tests, a_new_child_of_the_same_name_finds_the_data_of_the_removed_one, 0,
+                        2);
+    tcase_add_test(tests, only_the_newest_locations_of_removed_children_are_kept);
+    tcase_add_test(tests, a_replica_of_a_per_node_service_waits_on_a_reinstalled_node);
+    tcase_add_test(tests, marks_reach_the_next_epoch_until_it_is_rebound);
+    tcase_add_loop_test(tests, an_event_says_what_an_unbound_child_leaves_behind, 0, 3);
+    tcase_add_test(tests, a_recovery_learns_of_a_rebind_that_the_copy_has_missed);
+    return tests;
+}
