@@ -189,6 +189,7 @@ def a_node_shows_its_lease_and_children_without_a_server(cluster):
     )
     text = run(cluster, "agent", "status", "--data-dir", directory)
     expect("extended by witnesses" in text and "2 of 2 reached" in text and "web" in text, text)
+    expect("watchdog: none\n" in text, text)
 
     cluster.kill_node("n2" if node == "n1" else "n1")
     in_state("ended")
