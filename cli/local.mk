@@ -75,7 +75,6 @@ brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbroo
 # The program generates its man pages and its completions from the table of commands.
 manualdir = $(mandir)/man1
 MANUAL = cli/manual
-all-local: $(MANUAL)/brood.1
 $(MANUAL)/brood.1: brood$(EXEEXT)
 	$(AM_V_GEN)rm -rf $(MANUAL) && $(MKDIR_P) $(MANUAL) && ./brood$(EXEEXT) manual $(MANUAL)
 CLEANFILES += $(MANUAL)/*.1
@@ -87,8 +86,11 @@ dist_zshcompletion_DATA = cli/completion/_brood
 fishcompletiondir = $(datadir)/fish/vendor_completions.d
 dist_fishcompletion_DATA = cli/completion/brood.fish
 
+if MANUAL_PAGES
+all-local: $(MANUAL)/brood.1
 install-manual: $(MANUAL)/brood.1
 	$(MKDIR_P) "$(DESTDIR)$(manualdir)" && $(INSTALL_DATA) $(MANUAL)/*.1 "$(DESTDIR)$(manualdir)"
 uninstall-manual:
 	cd $(MANUAL) && for page in *.1; do rm -f "$(DESTDIR)$(manualdir)/$$page"; done
+endif
 .PHONY: install-manual uninstall-manual

@@ -28,12 +28,17 @@ void tls_pair_clear(struct tls_pair *pair)
 /* ---- issuing */
 
 /* A new key, and what every certificate has. */
-static bool begin(struct tls_pair *pair, const char *name, time_t expires_s, GError **error)
+static bool begin(struct tls_pair *pair, const char *name, int64_t expires_s, GError **error)
 {
     unsigned char serial[16] = {1}; /* positive, and without a leading zero */
     struct key_id id = {.size = sizeof id.bytes};
     unsigned curve = GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1);
     unsigned name_size = (unsigned)MIN(strlen(name), COMMON_NAME_MAX);
+    if ((time_t)expires_s != expires_s) {
+        return error_set(error, ERROR_INVALID,
+                         "the certificate would expire after 2038, which this 32-bit system "
+                         "cannot represent: use fewer --days");
+    }
     if (!done(gnutls_x509_crt_init(&pair->certificate), error)) return false;
     gnutls_x509_crt_t made = pair->certificate;
     return done(gnutls_x509_privkey_init(&pair->key), error) &&
@@ -43,7 +48,7 @@ static bool begin(struct tls_pair *pair, const char *name, time_t expires_s, GEr
            done(gnutls_rnd(GNUTLS_RND_RANDOM, serial + 1, sizeof serial - 1), error) &&
            done(gnutls_x509_crt_set_serial(made, serial, sizeof serial), error) &&
            done(gnutls_x509_crt_set_activation_time(made, time(NULL) - TLS_BACKDATED_S), error) &&
-           done(gnutls_x509_crt_set_expiration_time(made, expires_s), error) &&
+           done(gnutls_x509_crt_set_expiration_time(made, (time_t)expires_s), error) &&
            done(gnutls_x509_crt_get_key_id(made, 0, id.bytes, &id.size), error) &&
            done(gnutls_x509_crt_set_subject_key_id(made, id.bytes, id.size), error) &&
            done(

@@ -173,7 +173,9 @@ void raft_guard_watch_writes(struct raft_guard *guard)
     guard->waited_ticks++;
     if (guard->waited_ticks < WRITE_LIMIT_MS / guard->tick_ms) return;
     raft_guard_count(guard, RAFT_GUARD_H16);
-    raft_guard_freeze(guard, "writing the log has not ended", "for 10 seconds");
+    raft_guard_freeze(guard, "a write to the log has not completed in 10 seconds",
+                      "the disk is hung or too slow, or its file system lacks fallocate (as ext3 "
+                      "does), which makes every new segment slow to create");
 }
 
 struct guarded_put {

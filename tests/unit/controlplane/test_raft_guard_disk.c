@@ -137,7 +137,7 @@ START_TEST(a_leader_whose_disk_hangs_lets_another_lead)
     ck_assert_int_eq(write_value(0, 7, NULL), 0);
     pass(20000);
     ck_assert_ptr_nonnull(frozen[0]);
-    ck_assert_ptr_nonnull(strstr(frozen[0], "has not ended"));
+    ck_assert_ptr_nonnull(strstr(frozen[0], "has not completed"));
     unsigned leader = raft_of(1)->state == RAFT_LEADER ? 1 : 2;
     ck_assert_int_eq(write_value(leader, 8, &noted), 0);
     pass(1000);
@@ -163,7 +163,7 @@ START_TEST(a_follower_whose_writes_never_end_is_frozen)
     ck_assert_ptr_null(frozen[1]);
     pass(3000);
     ck_assert_ptr_nonnull(frozen[1]);
-    ck_assert_ptr_nonnull(strstr(frozen[1], "has not ended"));
+    ck_assert_ptr_nonnull(strstr(frozen[1], "has not completed"));
     ck_assert_ptr_null(frozen[0]); /* whose writes end */
     ck_assert_ptr_null(frozen[2]);
     wire_end_append(1, 0);
