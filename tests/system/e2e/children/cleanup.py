@@ -94,3 +94,31 @@ def a_node_cleans_up_without_servers_after_the_fence_and_after_a_crash(cluster):
     finally:
         os.kill(server, signal.SIGCONT)
     wait_until("it runs again", lambda: held.diary()[2:] == ["start 1"], 30 * cluster.slow)
+
+
+@scenario(servers=1, agents=1)
+def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster):
+    once = {"restart": "temporary"}
+    blocker = pathlib.Path(cluster.data, "agent-n1/cleanups")
+    blocker.touch()
+    start(cluster, "unrecorded", **once).becomes("failed", "its clean-up cannot be recorded")
+    blocker.unlink()
+
+    doomed = start(cluster, "doomed", f"{NOTE}; kill -KILL $PPID", **once)
+    doomed.becomes("running")
+    kill_runner(doomed)
+    if os.geteuid() == 0:
+        os.chmod(cluster.directory, 0o711)
+        script = "id -un >>diary; test -w /var/tmp || echo read-only >>diary"
+        boxed = start(
+            cluster, "boxed", script, user="nobody", sandbox={"read_only": ["/var/tmp"]}, **once
+        )
+        boxed.becomes("running")
+        kill_runner(boxed)
+        boxed.becomes("failed", "killed by SIGKILL")
+        expect_equal(boxed.diary(), ["start 1", "nobody", "read-only"], "what ran")
+        expect(not has_directory(boxed), "its directory is left")
+    doomed.becomes("failed", "its clean-up failed: killed by SIGKILL")
+    expect_equal(doomed.diary()[1:], ["clean 1 KILL 1"] * 3, "the attempts")
+    os.rmdir((doomed.home / "directory").read_text().strip())
+    expect_equal(owed(cluster), [], "what is still owed")
