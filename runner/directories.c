@@ -134,6 +134,12 @@ static bool make_one(const struct exec_context *context, const Brood__Directory 
     return good;
 }
 
+/* By the time of a late clean-up, a child with another user may share the directory. */
+static bool stays_as_it_is(const struct exec_context *context, const char *path)
+{
+    return context->order->cleanup_only && g_file_test(path, G_FILE_TEST_IS_DIR);
+}
+
 bool directories_make(struct exec_context *context, struct start_failure *failure)
 {
     for (size_t i = 0; i < context->spec->n_directories; i++) {
@@ -149,7 +155,9 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))
             continue;
-        if (claim(context, directory) && make_one(context, directory)) continue;
+        if (claim(context, directory) &&
+            (stays_as_it_is(context, path) || make_one(context, directory)))
+            continue;
         exec_context_fail(failure, "directory '%s' cannot be made", path);
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;

@@ -113,11 +113,15 @@ def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster
         boxed = start(
             cluster, "boxed", script, user="nobody", sandbox={"read_only": ["/var/tmp"]}, **once
         )
-        boxed.becomes("running")
+        shared = boxed.becomes("running")["spec"]["directories"]
+        heir = Child(cluster, "heir").put("running", user="1", cwd="/", directories=shared)
         kill_runner(boxed)
         boxed.becomes("failed", "killed by SIGKILL")
         expect_equal(boxed.diary(), ["start 1", "nobody", "read-only"], "what ran")
-        expect(not has_directory(boxed), "its directory is left")
+        expect_equal(os.stat("/run/" + shared[0]["path"]).st_uid, 1, "a shared directory's owner")
+        heir.ask("stop")
+        heir.becomes("stopped")
+        expect(not has_directory(boxed), "their directory is left")
     doomed.becomes("failed", "its clean-up failed: killed by SIGKILL")
     expect_equal(doomed.diary()[1:], ["clean 1 KILL 1"] * 3, "the attempts")
     os.rmdir((doomed.home / "directory").read_text().strip())
