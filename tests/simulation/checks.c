@@ -1,4 +1,5 @@
 #include "tests/simulation/checks.h"
+#include "controlplane/decide/scheduler.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
@@ -308,6 +309,13 @@ static void check_entry(uint64_t revision, const uint8_t *bytes, size_t size)
     }
 }
 
+static void check_memory(const struct state *state)
+{
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (state_node_memory(state, at.node).assigned > at.node->registration->memory_bytes)
+            world_fail("the memory limits on %s add up to more than it has", at.node->name);
+}
+
 static void check_state(const struct state *state, const uint8_t *bytes, size_t size,
                         const struct apply_result *result)
 {
@@ -316,6 +324,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     Brood__Command *command = brood__command__unpack(NULL, header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
     rollout_checks_applied(state, command);
+    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
     } else if (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST) {
@@ -528,6 +537,18 @@ static bool has_room(const struct node_record *node, void *data)
     return !*any;
 }
 
+/* A fresh scheduler shows whether the leader has missed a change of memory or of a target. */
+static bool waits_for_memory_or_target(const struct state *state, const struct child_record *child)
+{
+    if (!child->no_node_fits || (child->spec->memory_bytes == 0 && child->spec->follows == NULL))
+        return false;
+    char reason[256];
+    struct scheduler *scheduler = scheduler_new(state);
+    bool waits = scheduler_choose(scheduler, child, reason, sizeof reason) == NULL;
+    scheduler_free(scheduler);
+    return waits;
+}
+
 static bool visit_child(const struct child_record *child, void *data)
 {
     struct settling *settling = data;
@@ -550,7 +571,12 @@ static bool visit_child(const struct child_record *child, void *data)
         if (!lives || epoch != child->epoch || g_strcmp0(name, child->node) != 0) {
             settling->why = g_strdup_printf("%s is called running on %s and does not live there",
                                             child->name, child->node);
+        } else if (follower_is_left_behind(settling->state, child) &&
+                   child->rare->misplaced == NULL) {
+            settling->why = g_strdup_printf("%s has not followed its target", child->name);
         }
+    } else if (waits_for_memory_or_target(settling->state, child)) {
+        if (lives) settling->why = g_strdup_printf("%s is pending and lives", child->name);
     } else if (child->node != NULL || (room && child->state != BROOD__CHILD_STATE__PENDING) ||
                reason[0] == '\0' || room) {
         settling->why = g_strdup_printf("%s does not run: state %d, node %s, reason '%s'",

@@ -311,6 +311,26 @@ static void submit_supervisors(void)
     }
 }
 
+/* The fields "limits" and "placement", for g_free. Limits and targets are only for supervisors
+ * without an order, in which a pending child holds up no other. A target has a lower number, so
+ * there is no cycle. */
+static char *draw_placement(const char *name, const char *supervisor)
+{
+    GString *text = g_string_new(NULL);
+    bool may_wait = strcmp(supervisor, "all") != 0 && strcmp(supervisor, "rest") != 0;
+    uint64_t name_hash = random_of(name),
+             number = g_ascii_strtoull(strchr(name, '-') + 1, NULL, 10);
+    if (may_wait && name_hash / 307 % 2 == 0)
+        g_string_append_printf(text, "\"limits\":{\"memory_bytes\":%" G_GUINT64_FORMAT "},",
+                               random_between(RANDOM_WORKLOAD, 1, 3) << 30);
+    g_string_append_printf(text, "\"placement\":{\"bind_to_data\":%s",
+                           name_hash / 1009 % 5 == 0 ? "true" : "false");
+    if (may_wait && name_hash / 401 % 3 == 0 && number > 0)
+        g_string_append_printf(text, ",\"same_node_as\":\"web-%u\"",
+                               (unsigned)random_below(RANDOM_WORKLOAD, MIN(number, 3)));
+    return g_string_free(g_string_append_c(text, '}'), FALSE);
+}
+
 static char *draw_spec(const char *name)
 {
     uint64_t name_hash = random_of(name);
@@ -320,19 +340,20 @@ static char *draw_spec(const char *name)
     int shutdown_ms = shutdowns[name_hash / 17 % 5];
     /* A child that ignores SIGTERM needs a finite shutdown_ms, or it would never stop. */
     if (process_behaviour(name, 0, 0).ignores_sigterm) shutdown_ms = MAX(shutdown_ms, 0);
+    const char *supervisor = supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name;
+    g_autofree char *placement = draw_placement(name, supervisor);
     return g_strdup_printf(
-        "{\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT "\"],"
+        "{%s,\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT "\"],"
         "\"restart\":\"%s\",\"shutdown_ms\":%d,\"partition\":\"%s\",\"retain_ms\":20000,"
-        "\"channel\":%s,\"handoff_timeout_ms\":1000,\"placement\":{\"bind_to_data\":%s},"
+        "\"channel\":%s,\"handoff_timeout_ms\":1000,"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
-        name, supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name,
+        placement, name, supervisor,
         random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
         random_below(RANDOM_WORKLOAD, 3), restarts[name_hash / 3 % 5], shutdown_ms,
         name_hash / 101 % 6 == 0    ? "hold"
         : process_may_overlap(name) ? "overlap"
                                     : "fence",
-        name_hash / 211 % 2 == 0 ? "true" : "false", name_hash / 1009 % 5 == 0 ? "true" : "false",
-        2 + (unsigned)(name_hash / 7 % 3));
+        name_hash / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(name_hash / 7 % 3));
 }
 
 /* An external name; it is refreshed only when it happens to be drawn again. */
