@@ -117,9 +117,12 @@ struct following state_following(const struct state *state, const struct child_r
         const struct child_record *follower = found->pdata[i];
         /* Each child has one target, so a cycle that is reached leads through the first. */
         if (strcmp(follower->name, child->name) == 0 || !child_wants_to_run(follower)) continue;
-        following.children += child->node != NULL && g_strcmp0(follower->node, child->node) == 0;
-        if (strcmp(follower->spec->supervisor, child->spec->supervisor) == 0)
+        bool is_there = child->node != NULL && g_strcmp0(follower->node, child->node) == 0;
+        following.children += is_there;
+        if (strcmp(follower->spec->supervisor, child->spec->supervisor) == 0) {
             following.memory_bytes += follower->spec->memory_bytes;
+            following.has_bound = following.has_bound || (is_there && follower->spec->bound);
+        }
         followers_each(state->followers, follower->name, collect, found);
     }
     return following;

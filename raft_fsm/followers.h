@@ -31,6 +31,7 @@ bool follower_is_with_target(const struct state *state, const struct child_recor
 struct following {
     size_t children;       /* that are on its node */
     uint64_t memory_bytes; /* the limits of those of its supervisor that are to run */
+    bool has_bound; /* one of these is bound to its data on that node, and would stay behind */
 };
 /* Cost: O(those children). */
 struct following state_following(const struct state *state, const struct child_record *child);

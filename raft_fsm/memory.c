@@ -1,14 +1,17 @@
 #include "raft_fsm/memory.h"
 #include "base/size_text.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 
 const char *child_reserved_node(const struct child_record *child)
 {
     if (child_reserved_bytes(child) == 0 || !child_wants_to_run(child)) return NULL;
-    const char *move_to = child->rare->move_to, *pinned = child->rare->pinned_node;
+    const char *move_to = child->rare->move_to;
     if (child->node != NULL) return g_strcmp0(move_to, child->node) != 0 ? move_to : NULL;
-    return move_to != NULL ? move_to : pinned != NULL ? pinned : child->previous_node;
+    const char *only =
+        child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
+    return only != NULL ? only : move_to != NULL ? move_to : child->previous_node;
 }
 
 uint64_t child_reserved_bytes(const struct child_record *child)

@@ -242,6 +242,7 @@ static bool try_child(struct search *search, const struct child_record *child, s
     struct mover mover = {.child = child, .only_fit = only_fit};
     if (g_hash_table_contains(search->moved, child->name)) return false;
     struct following following = state_following(search->state, child);
+    if (following.has_bound) return false;
     mover.size = 1 + following.children;
     mover.memory_bytes = child->spec->memory_bytes + following.memory_bytes;
     arena_begin(&arena);

@@ -479,6 +479,16 @@ static struct candidate *choose_following(struct scheduler *scheduler,
         g_strlcpy(reason, absence, size);
         return NULL;
     }
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding != NULL && !binding->rebind && strcmp(binding->node, node) != 0) {
+        g_snprintf(reason, size,
+                   REFUSAL_FOLLOWS " '%s' to '%s', but its data is on '%s'; move '%s' there, or "
+                                   "'brood move %s --rebind' starts it without that data",
+                   target, node, binding->node, target, child->name);
+        return NULL;
+    }
+    if (child_bound_node(child) != NULL)
+        return choose_only(scheduler, child, spec, child_bound_node(child), reason, size);
     struct candidate *only = find_named(scheduler, node);
     guint at = (guint)(only - &g_array_index(scheduler->candidates, struct candidate, 0));
     if (find_best(scheduler, child, spec, at, at + 1) != NULL) return only;
@@ -491,11 +501,11 @@ static struct candidate *choose_following(struct scheduler *scheduler,
 static struct candidate *choose(struct scheduler *scheduler, const struct child_record *child,
                                 const Brood__ChildSpec *spec, char *reason, size_t size)
 {
+    if (follower_is_tied(scheduler->state, child))
+        return choose_following(scheduler, child, spec, reason, size);
     const char *only =
         child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
     if (only != NULL) return choose_only(scheduler, child, spec, only, reason, size);
-    if (follower_is_tied(scheduler->state, child))
-        return choose_following(scheduler, child, spec, reason, size);
     struct candidate *best = find_first_ranked(scheduler, child);
     if (best == NULL) best = find_best(scheduler, child, spec, 0, scheduler->candidates->len);
     if (best == NULL) explain(scheduler, child, reason, size);

@@ -548,12 +548,13 @@ static bool may_assign(const struct state *state, const struct child_record *chi
            follower_refusal(state, child, node) == NULL && state_memory_fits(state, node, child);
 }
 
-/* Otherwise two children whose placements have been swapped would each wait for the other. */
+/* Otherwise two children whose placements have been swapped would each wait for the other.
+ * A bound child has no other node to wait for. */
 static void release_forbidden_memory(const struct state *state, struct child_record *next)
 {
     const char *name = child_reserved_node(next);
     const struct node_record *node = name != NULL ? state_node(state, name) : NULL;
-    if (node == NULL || !next->spec->constrained) return;
+    if (node == NULL || !next->spec->constrained || child_binding(next) != NULL) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
     const char *target_node = state_target_node(state, next->spec->follows);
     if (node_unmet_constraint(node, spec) != NULL ||

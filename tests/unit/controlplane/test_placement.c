@@ -18,6 +18,7 @@
 #define GIB_8 ",'limits':{'memory_bytes':8589934592}"
 #define FOLLOWS(name) ",'placement':{'same_node_as':'" name "'}"
 #define ON(node) ",'placement':{'require':['node == " node "']}"
+#define BOUND(more) ",'placement':{'bind_to_data':true" more "}"
 #define ENTRY(name, fields) "{'name':'" name "','command':['/bin/true']" fields "}"
 #define MANIFEST(...) manifest_of((char *[]){__VA_ARGS__, NULL})
 
@@ -462,6 +463,55 @@ START_TEST(cycles_and_services_are_refused_as_targets)
 }
 END_TEST
 
+/* ------------------------------------------------------ with bound children */
+
+START_TEST(a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_stopped)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("db", GIB_3 BOUND("")), ENTRY("later", GIB_2)));
+    boot("n2", 1, "boot");
+    deploy(node_change("n1", NODE(DRAIN)));
+    must(node_change("n1", NODE(UNDRAIN)));
+    must(assign(state, "later", "n1"));
+    settle();
+    EXPECT("db:n1 later:-");
+    deploy(MANIFEST(ENTRY("db", ",'env':{'V':'2'}" GIB_3 BOUND(",'require':['typo']"))));
+    EXPECT("db:- later:-");
+    deploy(child_request("db", REQUEST(STOP), NULL));
+    must(MANIFEST(ENTRY("db", GIB_3 BOUND(""))));
+    deploy(child_request("db", REQUEST(START), NULL));
+    EXPECT("db:- later:n1");
+    ck_assert_ptr_nonnull(strstr(child("db")->reason, "'n1' has 2 GiB of 4 GiB free"));
+    deploy(child_request("later", REQUEST(STOP), NULL));
+    EXPECT("db:n1 later:-");
+}
+END_TEST
+
+START_TEST(a_follower_waits_out_a_drain_with_its_bound_target)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 4, "boot");
+    deploy(MANIFEST(ENTRY("db", BOUND("")), ENTRY("vip", FOLLOWS("db"))));
+    deploy(node_change("n1", NODE(DRAIN)));
+    EXPECT("db:- vip:-");
+    deploy(node_change("n1", NODE(UNDRAIN)));
+    EXPECT("db:n1 vip:n1");
+}
+END_TEST
+
+START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_follower)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("web", ""), ENTRY("db", BOUND(",'same_node_as':'web'")),
+                    ENTRY("a", ON("n1")), ENTRY("b", ON("n1"))));
+    boot("n2", 4, "boot");
+    ck_assert_uint_eq(count_rebalance_moves(), 0);
+    deploy(child_request("web", REQUEST(STOP), NULL));
+    deploy(child_request("db", REQUEST(RESTART), NULL));
+    ck_assert_str_eq(child("db")->reason, "it follows 'web', which is stopped");
+}
+END_TEST
+
 /* ---------------------------------------------------------------- warnings */
 
 START_TEST(what_no_node_has_is_a_warning_and_a_part_of_the_reason)
@@ -520,5 +570,9 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_follower_that_cannot_be_started_fails_without_trying_other_nodes);
     tcase_add_test(tests, cycles_and_services_are_refused_as_targets);
     tcase_add_test(tests, what_no_node_has_is_a_warning_and_a_part_of_the_reason);
+    tcase_add_test(tests,
+                   a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_stopped);
+    tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);
+    tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_follower);
     return tests;
 }
