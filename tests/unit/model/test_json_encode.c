@@ -121,26 +121,26 @@ END_TEST
 
 START_TEST(strings_are_escaped)
 {
-    Brood__MoveRequest move = BROOD__MOVE_REQUEST__INIT;
-    move.node = "a\"\\/\b\f\n\r\t\x01\x1f\x7f\xc3\xa9\xf0\x9f\x98\x80";
-    g_autofree char *text = json_encode_text(&move.base, NULL);
-    ck_assert_str_eq(text, "{\"node\":\"a\\\"\\\\/\\b\\f\\n\\r\\t\\u0001\\u001f\x7f"
+    Brood__SignalRequest request = BROOD__SIGNAL_REQUEST__INIT;
+    request.signal = "a\"\\/\b\f\n\r\t\x01\x1f\x7f\xc3\xa9\xf0\x9f\x98\x80";
+    g_autofree char *text = json_encode_text(&request.base, NULL);
+    ck_assert_str_eq(text, "{\"signal\":\"a\\\"\\\\/\\b\\f\\n\\r\\t\\u0001\\u001f\x7f"
                            "\xc3\xa9\xf0\x9f\x98\x80\"}");
-    move.node = "\xff"
-                "a\xc3";
-    g_autofree char *repaired = json_encode_text(&move.base, NULL);
-    ck_assert_str_eq(repaired, "{\"node\":\"\xef\xbf\xbd"
+    request.signal = "\xff"
+                     "a\xc3";
+    g_autofree char *repaired = json_encode_text(&request.base, NULL);
+    ck_assert_str_eq(repaired, "{\"signal\":\"\xef\xbf\xbd"
                                "a\xef\xbf\xbd\"}");
 }
 END_TEST
 
 START_TEST(a_long_string_is_written_whole)
 {
-    Brood__MoveRequest move = BROOD__MOVE_REQUEST__INIT;
-    g_autofree char *node = g_strnfill(100000, 'n');
-    g_autofree char *expected = g_strdup_printf("{'node':'%s'}", node);
-    move.node = node;
-    expect_text(&move.base, expected);
+    Brood__SignalRequest request = BROOD__SIGNAL_REQUEST__INIT;
+    g_autofree char *text = g_strnfill(100000, 'n');
+    g_autofree char *expected = g_strdup_printf("{'signal':'%s'}", text);
+    request.signal = text;
+    expect_text(&request.base, expected);
 }
 END_TEST
 
