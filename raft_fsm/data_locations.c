@@ -102,6 +102,13 @@ static void note_left_behind(struct state *state, const struct child_record *nex
     state_note_child(state, next, "data_left_behind", reason);
 }
 
+/* As opposed to a spec that does not mention data, which may be a mistake that is rolled back. */
+static bool is_unbound_on_purpose(const struct spec *spec)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    return !spec->bound && message->placement != NULL && message->placement->has_bind_to_data;
+}
+
 void data_follow_assignment(struct state *state, struct child_record *next)
 {
     const struct node_record *node = state_node(state, next->node);
@@ -112,8 +119,11 @@ void data_follow_assignment(struct state *state, struct child_record *next)
         note_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
     else note_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
     if (g_strcmp0(next->rare->files_on, next->node) != 0) string_set(&next->rare->files_on, NULL);
-    if ((next->spec->bound || next->spec->has_state) && (!data_is_on(data, node) || data->rebind))
+    if (data_is_on(data, node) && !data->rebind) return;
+    if (next->spec->bound || next->spec->has_state)
         locate(next, node, state->revision, data == NULL);
+    else if (data != NULL && is_unbound_on_purpose(next->spec))
+        g_clear_pointer(&next->rare->data, message_free);
 }
 
 void data_follow_spec(const struct state *state, struct child_record *next)

@@ -1,5 +1,6 @@
 #include "raft_fsm/followers.h"
 #include "model/limits.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/services/services.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
@@ -83,7 +84,10 @@ const char *follower_refusal(const struct state *state, const struct child_recor
                              const struct node_record *node)
 {
     if (child->spec->follows == NULL) return NULL;
-    if (!follower_is_tied(state, child)) return state_node_refuses(node, NULL, NULL);
+    if (!follower_is_tied(state, child)) {
+        bool is_its_own = child_bound_node(child) != NULL && !node->draining;
+        return is_its_own ? NULL : state_node_refuses(node, NULL, NULL);
+    }
     return g_strcmp0(state_target_node(state, child->spec->follows), node->name) != 0
                ? REFUSAL_FOLLOWS
                : NULL;

@@ -291,7 +291,9 @@ static void forget_failures(struct state *state, struct child_record *next, bool
     bool displaced = restarts && child_was_displaced(state, next);
     next->has_run = next->has_run && !restarts;
     child_reset_restarts(state, next);
-    if (displaced && next->node == NULL) shared_string_set(&next->previous_node, NULL);
+    /* A child that is bound by this spec is bound to the node where it ran last. */
+    if (displaced && next->node == NULL && !next->spec->bound)
+        shared_string_set(&next->previous_node, NULL);
     if (displaced && next->node != NULL)
         next->rare->exhausted = exhausted; /* until it has stopped */
     penalties_forget(state, next->name);
@@ -443,10 +445,19 @@ static bool check_binding(const struct state *state, const struct child_record *
         child->name, binding->node, child->name, to != NULL ? " " : "", to != NULL ? to : "");
 }
 
+/* This must be possible while the node of the data is unavailable, as it usually is then. */
+static bool cancels_rebind(const struct child_record *child, const Brood__ChildRequest *command)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    return binding != NULL && binding->rebind && !command->rebind &&
+           g_strcmp0(command->node, binding->node) == 0;
+}
+
 static bool check_move(const struct state *state, const struct child_record *child,
                        const Brood__ChildRequest *command, struct fault *fault)
 {
     const char *to = command->node;
+    if (cancels_rebind(child, command)) return true;
     bool ends_wait = command->rebind && child_awaits_data(child);
     if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
     if (child->rare->pinned_node != NULL) {
@@ -589,13 +600,15 @@ static const char *apply_move(struct state *state, const struct child_record *ol
                               struct child_record *next, const Brood__ChildRequest *command)
 {
     const char *node = command->node;
-    bool is_there = node != NULL && g_strcmp0(node, old->node) == 0 && !old->want_down;
+    bool is_there = node != NULL && g_strcmp0(node, old->node) == 0 && !old->want_down &&
+                    !state_node(state, node)->draining;
     /* One that runs on the target has found its data, so there is nothing else to accept. */
     bool rebinds = command->rebind && child_binding(old) != NULL &&
                    !(is_there && old->state == BROOD__CHILD_STATE__RUNNING);
     if (next->rare->data != NULL) next->rare->data->rebind = rebinds;
     if (is_there && !rebinds) {
-        if (!old->rare->move_waits) return NULL;
+        bool was_rebound = child_binding(old) != NULL && child_binding(old)->rebind;
+        if (!old->rare->move_waits && !was_rebound) return NULL;
         child_cancel_move(state, next);
         return "move";
     }

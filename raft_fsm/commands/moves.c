@@ -220,7 +220,8 @@ void drain_replicas(struct state *state, const char *node, bool force)
     struct drain drain = {.node = state_node(state, node), .force = force, .names = names};
     budget_open(&drain.budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++)
-        if (is_budgeted(children->pdata[i]) && !follower_is_with_target(state, children->pdata[i]))
+        if (is_budgeted(children->pdata[i]) &&
+            (force || !follower_is_with_target(state, children->pdata[i])))
             drain_replica(state, &drain, children->pdata[i]);
     budget_close(&drain.budget);
     if (drain.overridden > 0) note_overridden(state, &drain);

@@ -214,6 +214,29 @@ START_TEST(a_rebind_without_a_target_takes_another_node_and_can_be_cancelled)
 }
 END_TEST
 
+START_TEST(a_rebind_can_be_cancelled_while_the_node_of_the_data_is_unavailable)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(node_change("n1", _i == 0 ? NODE(LOST) : NODE(DRAIN)));
+    must(move("n2", true));
+    must(move("n1", false));
+    if (_i == 1) ends();
+    ck_waits("its data is on 'n1'");
+}
+END_TEST
+
+START_TEST(a_rebind_can_be_cancelled_during_its_hand_off)
+{
+    start_on_n1(STATE_DIRECTORY ",'channel':true");
+    must(move("n2", true));
+    ck_assert_uint_ne(db()->rare->handoff_index, 0);
+    must(move("n1", false));
+    must(report_handoff(state, "db", BROOD__HANDOFF_RESPONSE__KIND__RESTART, NULL));
+    ends();
+    ck_assert_str_eq(place(), "n1");
+}
+END_TEST
+
 START_TEST(a_rebind_needs_the_right_to_deploy)
 {
     start_on_n1(STATE_DIRECTORY);
@@ -238,6 +261,30 @@ START_TEST(the_field_changes_without_a_restart_and_binds_it_where_it_runs)
     put(BOUND(true));
     ck_assert(!db()->want_down);
     ck_assert_str_eq(child_binding(db())->node, "n2");
+}
+END_TEST
+
+START_TEST(it_does_not_return_to_data_that_it_has_left_on_purpose)
+{
+    start_on_n1(BOUND(true));
+    put(BOUND(false));
+    must(move("n2", false));
+    ends();
+    ck_assert_str_eq(place(), "n2");
+    runs();
+    put("'env':{'V':'2'}," BOUND(true));
+    ends();
+    ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
+START_TEST(a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last)
+{
+    start_on_n1("'env':{'V':'1'}");
+    must(report_spent(state, "db"));
+    put("'env':{'V':'2'}," BOUND(true));
+    must(node_change("n1", NODE(DRAIN)));
+    ck_waits("its data is on 'n1'");
 }
 END_TEST
 
@@ -456,8 +503,13 @@ TCase *data_tests(void)
     tcase_add_test(tests, a_move_needs_rebind_and_then_goes_to_its_target_alone);
     tcase_add_loop_test(tests, a_rebind_without_a_target_takes_another_node_and_can_be_cancelled, 0,
                         2);
+    tcase_add_loop_test(tests, a_rebind_can_be_cancelled_while_the_node_of_the_data_is_unavailable,
+                        0, 2);
+    tcase_add_test(tests, a_rebind_can_be_cancelled_during_its_hand_off);
     tcase_add_test(tests, a_rebind_needs_the_right_to_deploy);
     tcase_add_test(tests, the_field_changes_without_a_restart_and_binds_it_where_it_runs);
+    tcase_add_test(tests, it_does_not_return_to_data_that_it_has_left_on_purpose);
+    tcase_add_test(tests, a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last);
     tcase_add_test(tests, a_new_constraint_does_not_move_it);
     tcase_add_loop_test(tests, it_follows_another_child_only_when_it_is_rebound, 0, 2);
     tcase_add_test(tests, it_returns_to_its_data_after_a_release_that_had_no_state_directory);

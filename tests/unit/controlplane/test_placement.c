@@ -365,6 +365,18 @@ START_TEST(a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget)
 }
 END_TEST
 
+START_TEST(a_forced_drain_overrides_the_budget_of_followers_too)
+{
+    boot("n1", 4, "boot");
+    deploy(MANIFEST(ENTRY("web", ",'count':1"), ENTRY("aux", ",'count':2" FOLLOWS("web-0"))));
+    deploy(child_request("web-0", REQUEST(RESTART), NULL)); /* so the drain reaches it last */
+    Brood__Command *drain = node_change("n1", NODE(DRAIN));
+    MESSAGE_SET(drain->node_change, force, true);
+    must(drain);
+    EXPECT("aux-0:n1! aux-1:n1! web-0:n1!");
+}
+END_TEST
+
 START_TEST(a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain)
 {
     boot("n1", 4, "boot");
@@ -499,6 +511,19 @@ START_TEST(a_follower_waits_out_a_drain_with_its_bound_target)
 }
 END_TEST
 
+START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside)
+{
+    boot("n1", 4, "boot");
+    deploy(apply_manifest("{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY(
+        "db", BOUND(",'same_node_as':'web'")) "," ENTRY("web", BOUND("")) "]}"));
+    must(node_change("n1", NODE(SET_ASIDE)));
+    deploy(report_spent(state, "web"));
+    round_at(NOW_MS + 60000); /* after the back-off */
+    settle();
+    EXPECT("db:n1 web:n1");
+}
+END_TEST
+
 START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_follower)
 {
     boot("n1", 4, "boot");
@@ -560,6 +585,7 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_chain_follows_a_move_a_drain_and_a_loss);
     tcase_add_test(tests, replicas_follow_within_their_budget);
     tcase_add_test(tests, a_drain_leaves_a_follower_with_a_target_that_waits_for_its_budget);
+    tcase_add_test(tests, a_forced_drain_overrides_the_budget_of_followers_too);
     tcase_add_test(tests, a_follower_of_a_replica_for_each_node_does_not_hold_up_a_drain);
     tcase_add_test(tests, a_follower_that_does_not_fit_waits_and_does_not_block_its_target);
     tcase_add_loop_test(tests, a_target_prefers_memory_for_the_followers_of_its_own_supervisor, 0,
@@ -573,6 +599,7 @@ TCase *placement_tests(void)
     tcase_add_test(tests,
                    a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_stopped);
     tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);
+    tcase_add_test(tests, a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside);
     tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_follower);
     return tests;
 }
