@@ -163,7 +163,7 @@ def call(*command, **options):
     done = subprocess.run(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, **options
     )
-    expect(done.returncode == 0, f"{' '.join(command)}:\n{done.stdout[-3000:]}")
+    expect(done.returncode == 0, f"{' '.join(map(str, command))}:\n{done.stdout[-3000:]}")
     return done.stdout
 
 

@@ -324,7 +324,7 @@ static char *draw_placement(const char *name, const char *supervisor)
         g_string_append_printf(text, "\"limits\":{\"memory_bytes\":%" G_GUINT64_FORMAT "},",
                                random_between(RANDOM_WORKLOAD, 1, 3) << 30);
     g_string_append_printf(text, "\"placement\":{\"bind_to_data\":%s",
-                           name_hash / 1009 % 5 == 0 ? "true" : "false");
+                           name_hash / 1009 % 4 == 0 ? "true" : "false");
     if (may_wait && name_hash / 401 % 3 == 0 && number > 0)
         g_string_append_printf(text, ",\"same_node_as\":\"web-%u\"",
                                (unsigned)random_below(RANDOM_WORKLOAD, MIN(number, 3)));
@@ -395,7 +395,7 @@ static void draw_submission(void)
     } else if (choice < 85) {
         command =
             workload_child(name, BROOD__CHILD_REQUEST__KIND__MOVE, choice % 2 == 0 ? node : NULL);
-        MESSAGE_SET(command->child_request, rebind, choice % 3 == 0);
+        MESSAGE_SET(command->child_request, rebind, choice % 3 != 0);
     } else if (choice < 92) {
         command = workload_child(name, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL);
     } else if (choice < 98) {
