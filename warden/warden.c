@@ -460,7 +460,7 @@ int main(int argc, char **argv)
     worker_start();
     run();
     guardian_close();
-    watchdog_close();
+    tend_watchdog(clock_boot_ms()); /* closes it; a process may have starved it at the last tick */
     limits_close();
     cgroup_close();
     files_store_path("cgroup", "");

@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ptrace.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define LEASE_MS 6000 /* long enough for a machine that is busy with other tests */
@@ -361,6 +363,39 @@ START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
 }
 END_TEST
 
+/* To the warden, a traced process lives until its tracer has waited for it. */
+START_TEST(a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all)
+{
+    int device = open_fifo();
+    struct rig *rig = rig_new_watched(fifo, false);
+    rig_await_ready(rig);
+    rig_lease(rig, rig_now_ms() + HOUR_MS, LEASE_MS);
+    rig_start(rig, &(struct rig_child){.name = "web",
+                                       .epoch = 1,
+                                       .incarnation = 1,
+                                       .ends_with_lease = true,
+                                       .command = sleeper});
+    pid_t pid = rig_expect(rig, WARDEN_STARTED, "web").started.pid;
+    if (ptrace(PTRACE_SEIZE, pid, NULL, NULL) == 0) {
+        rig_lease(rig, rig_now_ms() + LEASE_MS, LEASE_MS);
+        rig_expect(rig, WARDEN_FENCED, NULL);
+        rig_expect(rig, WARDEN_UNKILLABLE, "web");
+        ck_assert_uint_eq(rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog.starved, 1);
+        struct warden_header shutdown = warden_header(WARDEN_SHUTDOWN, sizeof shutdown);
+        rig_send(rig, &shutdown, sizeof shutdown);
+        rig_lose_agent(rig);
+        ck_assert_int_eq(waitpid(pid, NULL, __WALL), pid);
+        ck_assert_int_eq(rig_await_exit(rig), 0);
+        bool stopped;
+        count_feeds(device, &stopped);
+        ck_assert(stopped);
+    }
+    rig_free(rig);
+    close(device);
+    unlink(fifo);
+}
+END_TEST
+
 /* Makes the data directory the cgroup of a former warden. Plain files stand in for its leftover
  * `entry`, which cannot be killed. */
 static void leave_unkillable(const struct rig *rig, const char *entry)
@@ -538,6 +573,7 @@ TCase *test_warden_lease(void)
     tcase_add_test(lease, the_watchdog_is_fed_until_a_clean_leave);
     tcase_add_loop_test(lease, a_leave_disarms_the_watchdog_once_nothing_needs_the_fence, 0, 2);
     tcase_add_test(lease, what_outlives_the_lease_is_told_and_starves_the_watchdog);
+    tcase_add_test(lease, a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all);
     tcase_add_loop_test(lease, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
                         3);
     tcase_add_test(lease, a_renewal_moves_the_fence);
