@@ -82,6 +82,8 @@ bool warden_link_is_read(const struct warden_link *link);
 /* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
  * is dropped, the result is false, and the next renewal replaces it. */
 bool warden_send_lease(int socket, const struct warden_lease *lease);
+/* That lease was the first grant of a session, which completes a reload. */
+void warden_send_granted(int socket);
 /* Whether the warden has read all of those. It may not have acted on the last one yet. */
 bool warden_has_read_lease(int socket);
 /* Asks the warden to kill and restart this agent, whose main loop hangs. */

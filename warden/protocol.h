@@ -22,7 +22,7 @@
 
 #define WARDEN_PROTOCOL 4u
 #define WARDEN_SOCKET_FD 3
-#define WARDEN_LEASE_FD 4 /* in the agent: for WARDEN_LEASE and WARDEN_HANGING alone */
+#define WARDEN_LEASE_FD 4 /* in the agent: only for WARDEN_LEASE, _HANGING and _GRANTED */
 #define WARDEN_NAME_SIZE 64
 #define WARDEN_MESSAGE_SIZE_MAX (96u * 1024)
 #define WARDEN_GROUPS_MAX 64
@@ -93,6 +93,9 @@ enum warden_message_kind {
     WARDEN_DELAY_LEAVE,    /* struct warden_delay_leave */
     /* warden → agent */
     WARDEN_WATCHDOG, /* struct warden_watchdog: after HELLO, and whenever it changes */
+    /* agent → warden */
+    WARDEN_GRANTED, /* struct warden_header: the agent has registered, and a leader has granted the
+                       preceding WARDEN_LEASE. Once in each session */
 };
 
 /* A runner (runner/) stands between the warden and a program. Instead of the program's

@@ -3,8 +3,8 @@
  * 1. That program runs with WARDEN_CHECK_OPTION while the agent goes on. If it fails or is too
  *    slow, the reload fails and nothing has changed.
  * 2. The agent is killed. When it has ended, the new one is started.
- * 3. The reload is done when the new agent has renewed the lease. If it ends first, or takes too
- *    long, the reload fails and the previous program is started again.
+ * 3. The reload is done when the new agent has renewed the lease with a leader. If it ends first,
+ *    or takes too long, the reload fails and the previous program is started again.
  *
  * One reload runs at a time; further requests wait. The outcome is logged, and sent to the client
  * of WARDEN_RELOAD_SOCKET. */

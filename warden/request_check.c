@@ -99,6 +99,7 @@ const char *request_check(void *message, size_t size, struct request_strings *st
         break;
     case WARDEN_LEASE: size_wanted = sizeof(struct warden_lease); break;
     case WARDEN_DELAY_LEAVE: size_wanted = sizeof(struct warden_delay_leave); break;
+    case WARDEN_GRANTED:
     case WARDEN_HANGING:
     case WARDEN_SHUTDOWN:
     case WARDEN_SERVING: size_wanted = sizeof(struct warden_header); break;

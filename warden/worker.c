@@ -65,8 +65,9 @@ void worker_receive_lease(void)
                                 ? "it is too long"
                                 : request_check(&message, (size_t)size, NULL);
         if (fault == NULL && message.header.kind == WARDEN_LEASE) {
-            if (message.end_ms != fence_lease()->end_ms) worker.renewed = true;
             fence_set_lease(&message);
+        } else if (fault == NULL && message.header.kind == WARDEN_GRANTED) {
+            worker.renewed = true;
         } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
             log_warning("the agent hangs: it is killed, and another one started");
             worker_signal(SIGKILL);
@@ -93,7 +94,8 @@ static void unblock_signals(void)
     sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
-/* Returns if that is the installed program, which ps names better if it is run by its path. */
+/* Executes the kept program. Returns if that fails, or if it is still the installed one: executing
+ * it by its path gives the process a better name in ps. */
 static void run_kept(int kept)
 {
     struct stat held, installed;
@@ -222,9 +224,8 @@ bool worker_on_end(int code, int signal)
              signal != 0 ? signal : code);
     if (clock_boot_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
     bool restarting = worker.restarting;
-    if (!restarting)
-        worker.program =
-            !worker.served && worker.program == WORKER_KEPT ? WORKER_INSTALLED : WORKER_KEPT;
+    bool kept_has_failed = worker.program == WORKER_KEPT && !worker.served;
+    if (!restarting) worker.program = kept_has_failed ? WORKER_INSTALLED : WORKER_KEPT;
     worker.served = worker.renewed = worker.restarting = false;
     if (restarting && !worker.retired) worker_start();
     else start_later();

@@ -31,7 +31,8 @@ void worker_signal(int number);
 enum worker_program { WORKER_KEPT, WORKER_INSTALLED };
 /* Kills it, and starts `program` as soon as it has ended. */
 void worker_restart(enum worker_program program);
-/* Whether the present agent has changed the end of the lease, and is not being restarted. */
+/* Whether a leader has renewed the lease for the present agent, and that agent is not being
+ * restarted. An extension by witnesses does not count: it needs no registration. */
 bool worker_has_renewed(void);
 /* Makes the present agent's program WORKER_KEPT. */
 void worker_keep_program(void);

@@ -216,6 +216,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     /* Another machine may have had this node's name, and vouched under it, until a moment ago. */
     if (!holder->terms_of_session && now_ms >= holder->lease.end_ms) holder->vouched_ms = now_ms;
     if (grant->terms != NULL) set_terms(holder, grant->terms);
+    bool is_first = !holder->terms_of_session;
     holder->terms_of_session = true;
     holder->leader_term = grant->term;
     holder->stamp_ms = grant->stamp_ms;
@@ -224,6 +225,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     if (holder->in_outage) g_message("a leader renews the lease again");
     holder->in_outage = false;
     publish(holder);
+    if (is_first) warden_send_granted(holder->options.warden);
     tick(holder);
     return true;
 }

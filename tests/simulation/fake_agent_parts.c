@@ -445,6 +445,11 @@ static void kill_hanging(void *data)
     node_kill_agent(((struct agent_node *)data)->number);
 }
 
+void warden_send_granted(int socket)
+{
+    (void)socket; /* only a reload waits for it */
+}
+
 void warden_send_hanging(int socket)
 {
     struct agent_node *node = node_of_socket(socket);

@@ -118,12 +118,13 @@ static bool reports_vouching_since(struct node *node, uint64_t since_ms)
     return before_ms - report.since_vouch_ms >= since_ms;
 }
 
-/* Reads all that was sent to the node's warden, and returns the last of it. */
+/* Reads all that was sent to the node's warden, and returns the last lease. */
 static struct warden_lease read_warden(struct node *node)
 {
-    struct warden_lease message = {.end_ms = 0};
-    while (recv(node->warden[1], &message, sizeof message, MSG_DONTWAIT) > 0) {}
-    return message;
+    struct warden_lease message, last = {.end_ms = 0};
+    while (recv(node->warden[1], &message, sizeof message, MSG_DONTWAIT) > 0)
+        if (message.header.kind == WARDEN_LEASE) last = message;
+    return last;
 }
 
 static bool is_extended(const struct node *node)

@@ -4,6 +4,7 @@ import contextlib
 import errno
 import os
 import pathlib
+import signal
 import subprocess
 
 from closed import Authority, ClosedCluster
@@ -128,6 +129,20 @@ def a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
     with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
         expect_new_session(cluster, lambda: expect_failure(cluster, "did not renew the lease"))
     expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+
+
+@scenario(kind=Installed, servers=1, agents=1, lease_ms=4000, seconds=120)
+def a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(cluster):
+    cluster.put(cluster.witness_spec("web"))
+    cluster.wait_settled()
+    status = [cluster.brood, "agent", "status", "--data-dir", f"{cluster.data}/agent-n1"]
+    server = cluster.kill("server-1", signal.SIGSTOP)
+    try:
+        wait_until("an outage", lambda: b"by witnesses" in subprocess.check_output(status), 60)
+        with replaced(cluster.brood, passes_check_then(f'exec {cluster.brood}.good "$@"')):
+            expect_failure(cluster, "did not renew the lease")
+    finally:
+        os.kill(server, signal.SIGCONT)
 
 
 @scenario(kind=Installed, servers=1, agents=1, seconds=120)
