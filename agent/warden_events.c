@@ -57,12 +57,20 @@ static void attach(struct agent *agent, const struct warden_identity *identity, 
                     channel, adopted);
 }
 
+static void attach_cleanup(struct agent *agent, const struct warden_identity *identity,
+                           uint64_t started_ms, const int output[2])
+{
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, identity->name);
+    cleanups_on_running(agent->cleanups, identity, started_ms, output,
+                        assignment != NULL ? assignment->spec : NULL);
+}
+
 static void on_child(const struct warden_child *message, const int output[2], int channel,
                      void *data)
 {
     struct agent *agent = data;
     if (warden_is_cleanup(&message->identity)) {
-        cleanups_on_running(agent->cleanups, &message->identity, message->started_ms, output);
+        attach_cleanup(agent, &message->identity, message->started_ms, output);
         return;
     }
     cleanups_note_listed(agent->cleanups, &message->identity);
@@ -96,7 +104,7 @@ static void on_started(const struct warden_started *message, const int output[2]
 {
     struct agent *agent = data;
     if (warden_is_cleanup(&message->identity)) {
-        cleanups_on_running(agent->cleanups, &message->identity, message->started_ms, output);
+        attach_cleanup(agent, &message->identity, message->started_ms, output);
         return;
     }
     struct supervisor_event event = event_about(EVENT_STARTED, &message->identity);

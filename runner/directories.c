@@ -148,9 +148,6 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         /* A clean-up must not bring back a directory for data that is no longer here. */
         if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
             continue;
-        /* If it is missing now, its disk may not be mounted yet: see state_marks.h. */
-        if (directory->type == BROOD__DIRECTORY__TYPE__STATE && context->order->cleanup_only)
-            continue;
         /* The administrator may have closed it on purpose. */
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))
@@ -184,6 +181,8 @@ static bool remove_tree(int parent, const char *name, unsigned depth)
 void directories_remove(const struct exec_context *context)
 {
     int locks = context->directory_locks;
+    /* The start ended before it claimed any. Those that exist may be in use by other children. */
+    if (locks < 0 && geteuid() == 0) return;
     /* Unlock first, or two that end together would each leave the directory to the other. */
     if (locks >= 0) fcntl(locks, F_OFD_SETLK, &(struct flock){.l_type = F_UNLCK});
     for (size_t i = 0; i < context->spec->n_directories; i++) {

@@ -207,7 +207,7 @@ static void begin(struct cleanups *cleanups, struct cleanup *cleanup)
 }
 
 void cleanups_on_running(struct cleanups *cleanups, const struct warden_identity *process,
-                         uint64_t started_ms, const int output[2])
+                         uint64_t started_ms, const int output[2], const Brood__ChildSpec *assigned)
 {
     struct cleanup *cleanup = find_process(cleanups, process);
     uint32_t incarnation = process->incarnation & ~WARDEN_CLEANUP;
@@ -216,7 +216,8 @@ void cleanups_on_running(struct cleanups *cleanups, const struct warden_identity
     const Brood__ChildSpec *spec = cleanup->owed != NULL ? cleanup->owed->order->spec : NULL;
     uint64_t limit_ms = spec != NULL ? runner_cleanup_ms(spec) : 0;
     uint64_t since_ms = spec != NULL ? started_ms : clock_boot_ms();
-    logs_attach(cleanups->logs, process->name, process->epoch, incarnation, output, spec);
+    logs_attach(cleanups->logs, process->name, process->epoch, incarnation, output,
+                spec != NULL ? spec : assigned);
     activate(cleanups, cleanup, CLEANUP_RUNNING, since_ms + limit_ms + SLACK_MS);
 }
 

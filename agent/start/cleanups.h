@@ -49,9 +49,11 @@ void cleanups_begin(struct cleanups *cleanups, struct warden_link *link, bool we
 bool cleanups_hold_end(struct cleanups *cleanups, const struct supervisor_event *event);
 
 /* The warden's messages about a process for which warden_is_cleanup is true. The first is for one
- * that is started or listed, and takes `output` over. */
+ * that is started or listed, and takes `output` over. `assigned` is the child's present spec, or
+ * NULL: its secrets are masked in the output if the runner has removed the file already. */
 void cleanups_on_running(struct cleanups *cleanups, const struct warden_identity *process,
-                         uint64_t started_ms, const int output[2]);
+                         uint64_t started_ms, const int output[2],
+                         const Brood__ChildSpec *assigned);
 void cleanups_on_not_started(struct cleanups *cleanups, const struct warden_not_started *message);
 void cleanups_on_empty(struct cleanups *cleanups, const struct warden_exited *message);
 void cleanups_on_unkillable(struct cleanups *cleanups, const struct warden_identity *process);

@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import shutil
 import signal
 
 from children.runner_features import Child, gate, hook, replace_agent, sh
@@ -126,3 +127,47 @@ def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster
     expect_equal(doomed.diary()[1:], ["clean 1 KILL 1"] * 3, "the attempts")
     os.rmdir((doomed.home / "directory").read_text().strip())
     expect_equal(owed(cluster), [], "what is still owed")
+
+
+@scenario(servers=1, agents=1)
+def a_child_that_never_claimed_a_shared_directory_does_not_remove_it(cluster):
+    web = start(cluster, "web")
+    path = f"brood-test-shared-{os.getpid()}"
+    db = Child(cluster, "db")
+    try:
+        db.put(
+            "running",
+            command=sh("echo $STATE_DIRECTORY >diary; exec sleep 1000"),
+            ready=IS_UP,
+            directories=[*web.spec["directories"], {"type": "state", "path": path}],
+        )
+        web.becomes("running")
+        db.ask("stop")
+        db.becomes("stopped")
+        os.rmdir(db.diary()[0])
+        db.ask("start")
+        wait_until("db waits", lambda: "data is missing" in db["reason"], 20 * cluster.slow)
+        db.ask("stop")
+        db.becomes("stopped")
+        expect(has_directory(web), "a running child has lost its directory")
+    finally:
+        shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
+
+
+@scenario(servers=1, agents=1, lease_ms=60000)
+def secrets_are_masked_in_a_clean_up_that_ended_without_an_agent(cluster):
+    web = start(cluster, "web", f"{gate('last')}; echo key $KEY", secrets={"KEY": "open-sesame"})
+    web.becomes("running")
+    kill_runner(web)
+    web.notes("last")
+    cluster.kill("agent-n1", signal.SIGSTOP)
+    web.allow("last")
+    wait_until("nothing is owed", lambda: not owed(cluster), 20 * cluster.slow)
+    replace_agent(cluster)
+
+    def output():
+        text = cluster.run("logs", "web").stdout
+        return "key " in text and text
+
+    text = wait_until("its output is stored", output, 20 * cluster.slow)
+    expect("key ***" in text, text)
