@@ -23,8 +23,8 @@
 #define HTTP_DEFAULT "127.0.0.1:0"
 #define LOCK_TRIES 20
 #define LOCK_PAUSE_MS 10
-#define CLUSTER_AGAIN_MS                                                                           \
-    10000 /* between tries to store its id, and between warnings about another */
+/* Between attempts to store the cluster's id, and between warnings about another cluster. */
+#define CLUSTER_AGAIN_MS 10000
 #define PRUNE_MS (UINT64_C(3600) * 1000)
 /* A service manager may signal all our processes at once: wait for the warden's order to leave. */
 #define RESTART_MS 500

@@ -92,15 +92,15 @@ Brood__OwedCleanup *runner_order_owed_cleanup(const struct launch_order *order,
                                               const Brood__ChildSpec *spec)
 {
     if (!spec_needs_cleanup(spec)) return NULL;
-    struct launch_order public = *order;
-    public.variables = g_strdupv(order->variables);
+    struct launch_order redacted = *order;
+    redacted.variables = g_strdupv(order->variables);
     for (size_t i = 0; i < spec->n_secrets; i++)
-    public.variables = g_environ_unsetenv(public.variables, spec->secrets[i]->key);
+        redacted.variables = g_environ_unsetenv(redacted.variables, spec->secrets[i]->key);
     Brood__OwedCleanup *owed = message_new(&brood__owed_cleanup__descriptor);
     owed->epoch = order->message.identity.epoch;
     owed->incarnation = order->message.identity.incarnation;
-    owed->order = inner_order_new(&public, spec);
-    g_strfreev(public.variables);
+    owed->order = inner_order_new(&redacted, spec);
+    g_strfreev(redacted.variables);
     return owed;
 }
 

@@ -121,8 +121,7 @@ static bool write_instances(struct identity *identity, const char *directory, GE
 
 /* ---------------------------------------------------------------- its cluster */
 
-/* An unreadable file must not count as a missing one, which would let the agent join any cluster.
- */
+/* An unreadable file is an error: without an id, the agent would join any cluster. */
 static bool read_cluster(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "cluster-id", NULL);

@@ -22,8 +22,7 @@ struct identity {
     bool same_boot;    /* the last start was on this boot */
 };
 
-/* What a start in this directory would have, without writing anything. Close it also on an error.
- */
+/* Reads the identity for a start in this directory; writes nothing. Close it even on error. */
 bool identity_read(struct identity *identity, const char *directory, GError **error);
 /* The same, and records the start. If that fails, as on a full disk, a restart within one boot goes
  * on as the previous instance. */
