@@ -31,8 +31,9 @@ struct agent_options {
 int agent_main(const struct agent_options *options);
 
 /* Whether an agent with these options could take the running one's place: it can use the data
- * directory and its address, and a leader would accept its registration. It changes neither the
- * agent's files nor the cluster. Blocks, for some seconds if no leader accepts. */
+ * directory, the secrets in it, its helper programs and its address, and a leader would accept its
+ * registration. It changes neither the agent's files nor the cluster. Blocks, for some seconds if
+ * no leader accepts. */
 bool agent_check(const struct agent_options *options, GError **error);
 
 #endif

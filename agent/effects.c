@@ -528,9 +528,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (g_hash_table_contains(agent->not_started, status->name) ||
         g_hash_table_contains(agent->awaited, status->name))
         reported.incarnation -= 1;
-    /* People want the program's pid; the agent itself needs the runner's. */
-    if (reported.has_pid && reported.runner != NULL && reported.runner->main_pid > 0)
-        reported.pid = reported.runner->main_pid;
+    reported.pid = reports_shown_pid(status);
     const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
     if (awaited != NULL && awaited->fetch != NULL)
         reported.reason = (char *)"fetching its artifacts";
@@ -579,9 +577,9 @@ void agent_report(struct agent *agent, const char *name)
     if (status == NULL || is_redundant(agent, status)) return;
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)status->state);
     trace_note(TRACE_CHILD, "%s %s epoch=%" PRIu64 " incarnation=%u pid=%d", name, state,
-               status->epoch, status->incarnation, status->pid);
+               status->epoch, status->incarnation, reports_shown_pid(status));
     g_message("child name=%s epoch=%" PRIu64 " state=%s incarnation=%u pid=%d reason=%s", name,
-              status->epoch, state, status->incarnation, status->pid,
+              status->epoch, state, status->incarnation, reports_shown_pid(status),
               status->reason != NULL ? status->reason : "");
     put_recorded_report(agent, status);
     session_report(agent->session, report_wait_ms(agent, status));

@@ -1,6 +1,8 @@
 /* reload_check.c — tries what a new agent needs, while the running one still has the node. */
 #include "agent/agent_internal.h"
 #include "agent/session/request_slot.h"
+#include "agent/start/runner_order.h"
+#include "agent/store/store.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fail_errno.h"
@@ -9,6 +11,7 @@
 #include "http/serve/listener.h"
 #include <fcntl.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define CONNECT_TIMEOUT_MS 1000
@@ -41,6 +44,30 @@ static bool check_address(const char *http, GError **error)
     if (!listener_open(any_port, &socket, 1, &chosen, error)) return false;
     close(socket);
     return true;
+}
+
+/* Runs it without arguments, which also shows that its libraries load. It is then to exit with
+ * `usage_code`. */
+static bool check_program(const char *path, int usage_code, GError **error)
+{
+    char *arguments[] = {(char *)path, NULL}, *environment[] = {NULL};
+    g_autofree char *output = NULL;
+    g_autoptr(GError) failure = NULL;
+    int status;
+    bool ran = g_spawn_sync(NULL, arguments, environment, G_SPAWN_STDOUT_TO_DEV_NULL, NULL, NULL,
+                            NULL, &output, &status, &failure);
+    if (ran && WIFEXITED(status) && WEXITSTATUS(status) == usage_code) return true;
+    const char *why = !ran              ? failure->message
+                      : *output != '\0' ? g_strchomp(output)
+                                        : "it is damaged";
+    return error_set(error, ERROR_FAILED, "the installation has no working %s: %s", path, why);
+}
+
+static bool check_installation(const struct agent_options *options, GError **error)
+{
+    if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
+    return check_program(runner_order_program(), 1, error) &&
+           check_program(options->unpacker, 2, error);
 }
 
 /* ---------------------------------------------------------------- the servers */
@@ -118,7 +145,8 @@ bool agent_check(const struct agent_options *options, GError **error)
     uv_loop_init(&loop);
     bool passed = identity_read(&identity, options->data_dir, error) &&
                   check_directory(options->data_dir, error) &&
-                  check_address(options->http, error) &&
+                  store_check_keys(options->data_dir, options->secret_keys, error) &&
+                  check_installation(options, error) && check_address(options->http, error) &&
                   check_registration(&loop, options, &identity, error);
     identity_close(&identity);
     uv_loop_close(&loop);

@@ -2,6 +2,7 @@
  * after a warden that has died. */
 #include "agent/agent_internal.h"
 #include "base/clock.h"
+#include "base/files/interpreter.h"
 #include "model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -141,7 +142,7 @@ void agent_on_cleaned(const struct supervisor_event *event, void *data)
     if (agent->leaving) agent_leave_check(agent);
 }
 
-/* `missing`: the result of launch_find_missing_interpreter, or NULL. */
+/* `missing`: the result of interpreter_find_missing, or NULL. */
 static void feed_not_started(struct agent *agent, const struct warden_not_started *message,
                              const char *missing)
 {
@@ -178,7 +179,7 @@ struct search {
 static void search_interpreter(uv_work_t *work)
 {
     struct search *search = work->data;
-    search->missing = launch_find_missing_interpreter(search->directory, search->command);
+    search->missing = interpreter_find_missing(search->directory, search->command);
 }
 
 static void on_searched(uv_work_t *work, int status)

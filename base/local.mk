@@ -25,6 +25,7 @@ base_libbase_a_SOURCES = \
 	base/files/directory_files.c base/files/directory_files.h \
 	base/files/ownership.c base/files/ownership.h \
 	base/files/new_file.c base/files/new_file.h \
+	base/files/interpreter.c base/files/interpreter.h \
 	base/files/small_file.c base/files/small_file.h \
 	base/log/log.c base/log/log.h \
 	base/log/log_format.c base/log/log_format.h \

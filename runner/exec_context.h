@@ -18,6 +18,7 @@ struct exec_context {
     struct view outside;   /* of the sandbox; -1: there is none, or no way back */
     int directory_locks;   /* its claims on runtime directories; -1: it has none */
     bool is_made;          /* directories and sandbox are there */
+    bool is_cleaning_up;   /* commands run even without their working directory or env_files */
 };
 
 /* exec_context.c. Borrows `order`, and lasts as long as the process. */

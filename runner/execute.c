@@ -1,6 +1,7 @@
 /* execute.c — what a runner's new process does before exec: environment files, variables in the
  * command, limits, priorities, user and capabilities. */
 #include "agent/decide/environment.h"
+#include "base/files/interpreter.h"
 #include "model/auth/secrets.h"
 #include "model/limits.h"
 #include "model/spec/attributes.h"
@@ -16,6 +17,11 @@
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+/* For a clean-up whose working directory is gone. Not even root can create, change or remove a file
+ * there, and it has no links. "/" would expose the machine to `rm -rf *`, and a deleted directory
+ * to `rm -rf $(pwd)/...`, because it has no path. */
+#define INERT_DIRECTORY "/proc/self/fdinfo"
 
 /* ---------------------------------------------------------------- environment and arguments */
 
@@ -36,8 +42,9 @@ static bool read_env_files(struct exec_context *context, bool verbose,
         const char *path = context->spec->env_files[i] + optional;
         g_autofree char *text = exec_context_read_file(path, LIMIT_ENV_FILE_BYTES);
         if (text != NULL) variables_parse(found, text);
-        else if (!optional) return exec_context_fail(failure, "environment file '%s'", path);
-        else if (verbose && errno != ENOENT)
+        else if (!optional && !context->is_cleaning_up)
+            return exec_context_fail(failure, "environment file '%s'", path);
+        else if (!optional || (verbose && errno != ENOENT))
             exec_context_log("environment file '%s' is skipped: %s", path, g_strerror(errno));
     }
     g_hash_table_foreach(found, set_variable, context);
@@ -173,6 +180,18 @@ static bool set_privileges(const Brood__ChildSpec *spec, struct start_failure *f
            exec_context_fail(failure, "no_new_privileges cannot be set");
 }
 
+static bool enter_as_user(const struct exec_context *context, const struct warden_start *start,
+                          pid_t parent, enum warden_step *step)
+{
+    static const struct warden_start same_user = {.set_user = 0};
+    const char *directory = context->spec->cwd != NULL ? context->spec->cwd : "/";
+    if (spawn_become_user(start, directory, parent, step)) return true;
+    if (*step != WARDEN_STEP_DIRECTORY || !context->is_cleaning_up) return false;
+    exec_context_log("working directory '%s': %s; after_stop runs in " INERT_DIRECTORY, directory,
+                     g_strerror(errno));
+    return spawn_become_user(&same_user, INERT_DIRECTORY, parent, step);
+}
+
 static bool become(const struct exec_context *context, const Brood__Hook *hook, pid_t parent,
                    struct start_failure *failure)
 {
@@ -187,7 +206,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     if (!set_attributes(process, hook == NULL, failure)) return false;
     /* Across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
-    if (!spawn_become_user(&start, spec->cwd != NULL ? spec->cwd : "/", parent, &step)) {
+    if (!enter_as_user(context, &start, parent, &step)) {
         *failure = start_failure_from_warden(spec, step, errno);
         return false;
     }
@@ -217,5 +236,8 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
                                          arguments == NULL ? E2BIG : ENOENT);
     if (!become(context, hook, parent, &failure)) return failure;
     spawn_exec(arguments, variables);
-    return start_failure_from_warden(&spec, WARDEN_STEP_EXEC, errno);
+    int error = errno;
+    g_autofree char *missing = error == ENOENT ? interpreter_find_missing(".", arguments[0]) : NULL;
+    return missing != NULL ? start_failure_of_missing(&spec, missing)
+                           : start_failure_from_warden(&spec, WARDEN_STEP_EXEC, error);
 }

@@ -416,6 +416,7 @@ static void clean_up(struct runner *runner)
     g_hash_table_replace(variables, g_strdup("EXIT_STATUS"),
                          signal != NULL ? g_strdup(signal + strlen("SIG"))
                                         : g_strdup_printf("%d", MAX(exit.code, exit.signal)));
+    runner->context.is_cleaning_up = true;
     /* Never without the sandbox that the spec asks for. */
     if (runner->context.is_made) {
         g_autofree char *why =

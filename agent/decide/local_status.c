@@ -1,4 +1,5 @@
 #include "agent/decide/local_status.h"
+#include "agent/decide/reports.h"
 #include "base/message.h"
 
 #define STATE(name) BROOD__LOCAL_LEASE__STATE__##name
@@ -78,6 +79,7 @@ static void add_child(const struct supervisor_child_view *view, void *children)
     } else {
         message_borrow_fields(&child.base, &view->status->base);
         MESSAGE_SET(&child, state, view->status->state);
+        child.pid = reports_shown_pid(view->status);
     }
     child.name = (char *)view->name;
     g_ptr_array_add(children, message_copy(&child.base));

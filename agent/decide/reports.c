@@ -159,3 +159,9 @@ void reports_clear(struct reports *reports)
     g_queue_clear_full(&reports->queue, g_free);
     g_ptr_array_set_size(reports->under_way, 0);
 }
+
+int32_t reports_shown_pid(const Brood__ChildStatus *status)
+{
+    bool has_program = status->has_pid && status->runner != NULL && status->runner->main_pid > 0;
+    return has_program ? status->runner->main_pid : status->pid;
+}

@@ -32,4 +32,7 @@ void reports_failed(struct reports *reports);
 /* Forgets everything: a new registration reports it all again. */
 void reports_clear(struct reports *reports);
 
+/* The pid that people are shown: the program's, whereas `status->pid` may be that of its runner. */
+int32_t reports_shown_pid(const Brood__ChildStatus *status);
+
 #endif

@@ -54,14 +54,8 @@ void launch_order_clear(struct launch_order *order);
 /* A new value for NOTIFY_SOCKET, for g_free. Any thread. */
 char *launch_name_notify_socket(void);
 
-/* These two explain a failed start where errno alone does not. They read files; any thread. */
-
-/* Why exec gave ENOENT for a file that exists; a relative `command` is in `directory`: "needs the
- * interpreter '/usr/bin/python9', which does not exist". For g_free; NULL if no cause is found. */
-char *launch_find_missing_interpreter(const char *directory, const char *command);
-
 /* Such as "limits.nofile is 2000000, and this node allows 1048576 at most (fs.nr_open)". For
- * g_free; NULL if no cause is found. Accepts NULL. */
+ * g_free; NULL if no cause is found. Accepts NULL. Reads a file; any thread. */
 char *launch_find_refused_limit(const Brood__Limits *limits);
 
 #endif

@@ -16,6 +16,11 @@ void runner_order_locate(const char *warden)
     g_snprintf(program, sizeof program, "%s/" RUNNER_PROGRAM, directory);
 }
 
+const char *runner_order_program(void)
+{
+    return program;
+}
+
 uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
 {
     uint32_t sum_ms = CLEANUP_MS; /* LIMIT_PROCESS_ITEMS days fit */

@@ -8,6 +8,8 @@
 
 /* Call it once, before any other: the runner is installed beside the program `warden`. */
 void runner_order_locate(const char *warden);
+/* The path of the runner. */
+const char *runner_order_program(void);
 /* `status` has the marks of its state directories. `weak`: the node has no cgroups. `cleanup_file`
  * has the start's OwedCleanup; NULL: it has none. */
 void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *spec,

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define FOLDER "secrets"
 /* Without it, the temporary file of "web" would be the file of "web.new". */
 #define SUFFIX ".secrets"
 
@@ -34,7 +35,7 @@ struct secret_files *secret_files_open(const char *data_dir, const struct secret
                                        struct record_file *records)
 {
     struct secret_files *files = g_new0(struct secret_files, 1);
-    files->directory = g_build_filename(data_dir, "secrets", NULL);
+    files->directory = g_build_filename(data_dir, FOLDER, NULL);
     files->keys = keys;
     files->epochs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     g_autoptr(GDir) directory = g_dir_open(files->directory, 0, NULL);
@@ -88,16 +89,25 @@ bool secret_files_put(struct secret_files *files, Brood__Assignment *assignment,
     return kept;
 }
 
-void secret_files_get(const struct secret_files *files, Brood__Assignment *assignment)
+/* With the values that `keys` open. For message_free; NULL if it is missing or damaged. */
+static Brood__Assignment *read_file(const char *path, const struct secret_keys *keys)
 {
-    g_autofree char *path = path_of(files, assignment->spec->name), *bytes = NULL;
+    g_autofree char *bytes = NULL;
     gsize size;
-    if (!g_file_get_contents(path, &bytes, &size, NULL)) return;
+    if (!g_file_get_contents(path, &bytes, &size, NULL)) return NULL;
     message_autofree Brood__Assignment *content =
         brood__assignment__unpack(NULL, size, (const uint8_t *)bytes);
-    if (content == NULL || content->spec == NULL || content->epoch != assignment->epoch) return;
-    secret_keys_open(files->keys, content->spec);
-    secrets_swap(assignment->spec, content->spec);
+    if (content == NULL || content->spec == NULL) return NULL;
+    secret_keys_open(keys, content->spec);
+    return g_steal_pointer(&content);
+}
+
+void secret_files_get(const struct secret_files *files, Brood__Assignment *assignment)
+{
+    g_autofree char *path = path_of(files, assignment->spec->name);
+    message_autofree Brood__Assignment *content = read_file(path, files->keys);
+    if (content != NULL && content->epoch == assignment->epoch)
+        secrets_swap(assignment->spec, content->spec);
 }
 
 bool secret_files_remove(struct secret_files *files, const char *name, GError **error)
@@ -107,4 +117,18 @@ bool secret_files_remove(struct secret_files *files, const char *name, GError **
     if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
     g_hash_table_remove(files->epochs, name);
     return true;
+}
+
+char *secret_files_find_unreadable(const char *data_dir, const struct secret_keys *keys)
+{
+    g_autofree char *folder = g_build_filename(data_dir, FOLDER, NULL);
+    g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
+    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+        if (!g_str_has_suffix(file, SUFFIX)) continue;
+        g_autofree char *path = g_build_filename(folder, file, NULL);
+        message_autofree Brood__Assignment *content = read_file(path, keys);
+        if (content != NULL && secrets_find_missing(content->spec) != NULL)
+            return g_strndup(file, strlen(file) - strlen(SUFFIX));
+    }
+    return NULL;
 }

@@ -22,4 +22,7 @@ void secret_files_get(const struct secret_files *files, Brood__Assignment *assig
 /* No system call for a child without a file. */
 bool secret_files_remove(struct secret_files *files, const char *name, GError **error);
 
+/* The name of a child with a value that `keys` do not open, for g_free; or NULL. Only reads. */
+char *secret_files_find_unreadable(const char *data_dir, const struct secret_keys *keys);
+
 #endif

@@ -10,6 +10,7 @@
 #include "base/files/small_file.h"
 #include "base/message.h"
 #include "base/threads/job_pool.h"
+#include "model/auth/secrets.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib/gstdio.h>
@@ -360,7 +361,40 @@ void store_each_cleanup(struct store *store,
     }
 }
 
+/* As secret_files_find_unreadable. */
+static char *find_unreadable_cleanup(const char *data_dir, const struct secret_keys *keys)
+{
+    g_autofree char *folder = g_build_filename(data_dir, CLEANUPS, NULL);
+    g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
+    for (const char *file; directory != NULL && (file = g_dir_read_name(directory)) != NULL;) {
+        g_autofree char *path = g_build_filename(folder, file, NULL), *bytes = NULL;
+        gsize size;
+        if (!g_str_has_suffix(file, CLEANUP_SUFFIX) ||
+            !g_file_get_contents(path, &bytes, &size, NULL))
+            continue;
+        message_autofree Brood__OwedCleanup *owed =
+            brood__owed_cleanup__unpack(NULL, size, (const uint8_t *)bytes);
+        if (owed == NULL) continue;
+        secret_keys_open(keys, owed->order->spec);
+        if (secrets_find_missing(owed->order->spec) != NULL)
+            return g_strdup(owed->order->spec->name);
+    }
+    return NULL;
+}
+
 /* ---------------------------------------------------------------- reading */
+
+bool store_check_keys(const char *directory, const struct secret_keys *keys, GError **error)
+{
+    g_autofree char *name = secret_files_find_unreadable(directory, keys);
+    if (name == NULL) name = find_unreadable_cleanup(directory, keys);
+    return name == NULL ||
+           error_set(
+               error, ERROR_FAILED,
+               "--secrets-key-file has no key that opens the stored secrets of '%s': keep the "
+               "previous key as a further line of the file",
+               name);
+}
 
 struct reader {
     const struct secret_files *secrets;

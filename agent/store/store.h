@@ -29,6 +29,9 @@ const struct identity *store_identity(const struct store *store);
  * that has died, every write fails unless the file still names us: an agent that was paused must
  * not write over its successor. After an error there is no such file. */
 bool store_claim(struct store *store, const char *pid_file, GError **error);
+/* Fails if `keys` do not open every secret in the directory, including those of clean-ups. It only
+ * reads, in the calling thread, so another process may have the store open. */
+bool store_check_keys(const char *directory, const struct secret_keys *keys, GError **error);
 
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,

@@ -1,5 +1,6 @@
 #include "agent/decide/start_failure.h"
 #include "agent/start/launch.h"
+#include "base/files/interpreter.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <glib/gstdio.h>
@@ -11,18 +12,18 @@ START_TEST(a_script_whose_interpreter_is_missing_says_so)
     int fd = g_file_open_tmp("brood-script-XXXXXX", &path, NULL);
     ck_assert_int_ge(fd, 0);
     close(fd);
-    ck_assert_ptr_null(launch_find_missing_interpreter("/", path)); /* it is empty */
+    ck_assert_ptr_null(interpreter_find_missing("/", path)); /* it is empty */
     ck_assert(g_file_set_contents(path, "#! /no/such/python -u\nx\n", -1, NULL));
-    g_autofree char *missing = launch_find_missing_interpreter("/", path);
+    g_autofree char *missing = interpreter_find_missing("/", path);
     ck_assert_str_eq(missing, "needs the interpreter '/no/such/python', which does not exist");
     ck_assert(g_file_set_contents(path, "#!/bin/sh\r\nx\r\n", -1, NULL));
-    g_autofree char *of_windows = launch_find_missing_interpreter("/", path);
+    g_autofree char *of_windows = interpreter_find_missing("/", path);
     ck_assert_str_eq(of_windows, "has lines that end as on Windows (CR LF): its interpreter would "
                                  "be '/bin/sh\\r', which does not exist");
     ck_assert(g_file_set_contents(path, "#!/bin/sh\nx\n", -1, NULL));
-    ck_assert_ptr_null(launch_find_missing_interpreter("/", path));
+    ck_assert_ptr_null(interpreter_find_missing("/", path));
     g_unlink(path);
-    ck_assert_ptr_null(launch_find_missing_interpreter("/", path));
+    ck_assert_ptr_null(interpreter_find_missing("/", path));
 }
 END_TEST
 
@@ -34,7 +35,7 @@ START_TEST(a_command_cannot_make_the_agent_read_from_its_pipes)
     ck_assert_int_eq(write(ends[1], text, sizeof text), sizeof text);
     close(ends[1]);
     g_autofree char *path = g_strdup_printf("/proc/self/fd/%d", ends[0]);
-    ck_assert_ptr_null(launch_find_missing_interpreter("/", path));
+    ck_assert_ptr_null(interpreter_find_missing("/", path));
     ck_assert_int_eq(read(ends[0], text, sizeof text), sizeof text);
     close(ends[0]);
 }

@@ -90,6 +90,11 @@ def a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
     ):
         with replaced(cluster.brood, text):
             expect_failure(cluster, words)
+    for name in ("brood-runner", "brood-unpack"):
+        path = os.path.join(os.path.dirname(cluster.brood), name)
+        for text in (None, "#!/bin/sh\nexit 127\n"):
+            with replaced(path, text):
+                expect_failure(cluster, f"no working {path}")
     certificate, _ = cluster.authority.files("agent", "n1")
     with replaced(certificate, "nonsense"):
         expect_failure(cluster, "holds no certificate")
@@ -183,3 +188,28 @@ def on_a_full_disk_an_agent_is_reloaded_and_restarted_and_keeps_its_children(clu
         cluster.programs["agent-n1"].stop()
     finally:
         call("umount", "-l", data)
+
+
+@scenario(kind=Cluster, servers=1, agents=0, server_flags=["--lease-ms", "60000"], seconds=90)
+def a_reload_needs_every_key_that_has_sealed_a_stored_secret(cluster):
+    old, new = (pathlib.Path(cluster.directory, name) for name in ("old.key", "new.key"))
+    for path in (old, new):
+        cluster.run("secret", "key", str(path))
+    old_key, new_key = old.read_text(), new.read_text()
+    agent = cluster.programs["agent-n1"] = cluster.new_agent("n1")
+    agent.flags += ["--secrets-key-file", str(old)]
+    agent.start()
+    spec = {"name": "web", "command": ["/bin/sleep", "1000"], "secrets": {"KEY": "one"}}
+    cluster.put(spec)
+    old.write_text(new_key)
+    expect_failure(cluster, "stored secrets of 'web'")
+
+    cluster.put({**spec, "hooks": {"after_stop": [{"command": ["/bin/true"]}]}})
+    os.unlink(os.path.join(cluster.data, "agent-n1/secrets/web.secrets"))
+    expect_failure(cluster, "stored secrets of 'web'")  # those of its clean-up
+
+    old.write_text(new_key + old_key)
+    expect_success(cluster)
+    cluster.put({**spec, "secrets": {"KEY": "two"}})
+    old.write_text(new_key)
+    expect_success(cluster)

@@ -171,3 +171,32 @@ def secrets_are_masked_in_a_clean_up_that_ended_without_an_agent(cluster):
 
     text = wait_until("its output is stored", output, 20 * cluster.slow)
     expect("key ***" in text, text)
+
+
+@scenario(servers=1, agents=1)
+def a_clean_up_runs_without_its_working_directory_and_environment_file(cluster):
+    release, settings = (pathlib.Path(cluster.directory, name) for name in ("release", "settings"))
+    release.mkdir()
+    settings.write_text("V=1\n")
+    os.chmod(cluster.directory, 0o711)
+    user = {"user": "nobody", "sandbox": {"read_only": ["/usr"]}} if os.geteuid() == 0 else {}
+    normal, late = Child(cluster, "normal"), Child(cluster, "late")
+    for child, fields in ((normal, {}), (late, user)):
+        script = f"touch probe || echo unwritable $V $BROOD_LATE_CLEANUP >{child.home}/diary"
+        child.put(
+            "running",
+            cwd=str(release),
+            env_files=[str(settings)],
+            restart="temporary",
+            hooks={"after_stop": [hook(script)]},
+            **fields,
+        )
+    release.rmdir()
+    settings.unlink()
+    normal.ask("stop")
+    kill_runner(late)
+    normal.becomes("stopped")
+    late.becomes("failed")
+    expect_equal(normal.diary() + late.diary(), ["unwritable", "unwritable 1"], "what ran")
+    for words in (f"working directory '{release}'", f"file '{settings}' is skipped"):
+        wait_until(words, lambda w=words: w in cluster.run("logs", "normal").stdout, 20)

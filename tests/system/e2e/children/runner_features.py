@@ -709,3 +709,20 @@ def artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_a_cra
     web.ask("stop")
     web.becomes("stopped", "*** is wrong")
     expect("open-sesame" not in json.dumps(cluster.events()), "an event has the secret")
+
+
+@scenario(servers=1, agents=1)
+def a_runner_explains_a_missing_interpreter_and_does_not_show_its_own_pid(cluster):
+    program, hooked = Child(cluster, "program"), Child(cluster, "hooked")
+    for child, text in ((program, b"#!/bin/sh\r\n"), (hooked, b"#!/no/such\n")):
+        (child.home / "script").write_bytes(text)
+        (child.home / "script").chmod(0o755)
+    program.put(restart="temporary", command=["./script"], stop_mode="all")
+    hooked.put(restart="temporary", hooks={"before_start": [{"command": ["./script"]}]})
+    program.becomes("failed", "(CR LF)")
+    hooked.becomes("failed", "needs the interpreter '/no/such'")
+
+    web = Child(cluster, "web").put("running", hooks={"after_stop": [hook("true")]})
+    local = cluster.run("-o", "json", "agent", "status", "--data-dir", f"{cluster.data}/agent-n1")
+    pids = {child["name"]: child.get("pid") for child in json.loads(local.stdout)["children"]}
+    expect_equal(pids["web"], web["pid"], "the pid in the agent's status")

@@ -1,0 +1,9 @@
+/* interpreter.h — explains why exec gave ENOENT for a file that exists. Blocks; any thread. */
+#ifndef BROOD_BASE_FILES_INTERPRETER_H
+#define BROOD_BASE_FILES_INTERPRETER_H
+
+/* Such as "needs the interpreter '/usr/bin/python9', which does not exist". A relative `command` is
+ * in `directory`. For g_free; NULL if no cause is found. */
+char *interpreter_find_missing(const char *directory, const char *command);
+
+#endif
