@@ -3,7 +3,10 @@
  *
  * Children may share a runtime directory, as replicas and surge replicas do, and the last one
  * removes it. Each path has a byte in LOCK_FILE: a runner holds a read lock on it while it lives,
- * and needs the write lock for the removal. That also works across the agents of one machine. */
+ * and needs the write lock for the removal. That also works across the agents of one machine.
+ *
+ * Further on in that file, each directory has a range with one byte for each uid. A runner holds a
+ * read lock on that of its child's user, so that the directory is not given away while in use. */
 #include "base/files/ownership.h"
 #include "base/hash.h"
 #include "runner/exec_context.h"
@@ -15,6 +18,7 @@
 
 #define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 #define DEPTH_MAX 64
+#define UID_COUNT ((off_t)1 << 32)
 #define LOCK_FILE "/run/brood-directories.lock"
 
 static const struct {
@@ -90,14 +94,19 @@ static bool lock_path(int locks, int command, short type, const char *path, size
     return fcntl(locks, command, &lock) == 0;
 }
 
+static bool open_locks(struct exec_context *context)
+{
+    if (context->directory_locks < 0)
+        context->directory_locks = open(LOCK_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    return context->directory_locks >= 0;
+}
+
 /* Claims the directory and those above it. Waits for a removal that is under way. The children of
  * an unprivileged agent share no directories. */
 static bool claim(struct exec_context *context, const Brood__Directory *directory)
 {
     if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || geteuid() != 0) return true;
-    if (context->directory_locks < 0)
-        context->directory_locks = open(LOCK_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (context->directory_locks < 0) return false;
+    if (!open_locks(context)) return false;
     const char *path = directory->path;
     for (size_t size = 1; size <= strlen(path); size++)
         if ((path[size] == '/' || path[size] == '\0') &&
@@ -106,19 +115,52 @@ static bool claim(struct exec_context *context, const Brood__Directory *director
     return true;
 }
 
-/* A file that cannot be changed need not matter to the program, so that is only logged. */
-static void give_contents(const struct exec_context *context, const Brood__Directory *directory,
-                          int made)
+/* The offset of a byte in [from, to) that another runner has locked, or -1. */
+static off_t find_lock(int locks, off_t from, off_t to)
 {
-    const Brood__RunnerOrder *order = context->order;
-    struct ownership wanted = {.takes_back = !order->has_uid, .uid = order->uid, .gid = order->gid};
-    g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
-    if (geteuid() == 0 && !ownership_change(made, &wanted))
-        exec_context_log("not all files in '%s' could be given to its user: %s", directory->path,
-                         g_strerror(errno));
+    struct flock lock = {.l_type = F_WRLCK, .l_start = from, .l_len = to - from};
+    bool found = from < to && fcntl(locks, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    return found ? lock.l_start : -1;
 }
 
-static bool make_one(const struct exec_context *context, const Brood__Directory *directory)
+/* Records that the child's user uses the open directory. False with errno; or with `other_user`
+ * set, if the directory would be taken from a running child of that user. */
+static bool claim_for_user(struct exec_context *context, const Brood__Directory *directory,
+                           int made, const struct ownership *wanted, int64_t *other_user)
+{
+    uint64_t hash = hash_pair(types[directory->type].base, directory->path);
+    off_t range = (off_t)(1 + hash % (INT32_MAX - 1)) * UID_COUNT, own = range + wanted->uid;
+    struct flock lock = {.l_type = F_RDLCK, .l_start = own, .l_len = 1};
+    struct stat status;
+    if (!open_locks(context) || fcntl(context->directory_locks, F_OFD_SETLK, &lock) != 0 ||
+        fstat(made, &status) != 0)
+        return false;
+    if (!ownership_differs(made, wanted)) return true;
+    /* A child that runs as root loses nothing, unless it has given the directory away itself. */
+    off_t other = find_lock(context->directory_locks, status.st_uid == 0 ? range + 1 : range, own);
+    if (other < 0) other = find_lock(context->directory_locks, own + 1, range + UID_COUNT);
+    if (other >= 0) *other_user = other - range;
+    return other < 0;
+}
+
+/* Fails as claim_for_user does. A file that cannot be changed need not matter to the program, so
+ * that is only logged. */
+static bool give_contents(struct exec_context *context, const Brood__Directory *directory, int made,
+                          int64_t *other_user)
+{
+    const Brood__RunnerOrder *order = context->order;
+    if (geteuid() != 0) return true;
+    struct ownership wanted = {.takes_back = !order->has_uid, .uid = order->uid, .gid = order->gid};
+    g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
+    if (!claim_for_user(context, directory, made, &wanted, other_user)) return false;
+    if (!ownership_change(made, &wanted))
+        exec_context_log("not all files in '%s' could be given to its user: %s", directory->path,
+                         g_strerror(errno));
+    return true;
+}
+
+static bool make_one(struct exec_context *context, const Brood__Directory *directory,
+                     int64_t *other_user)
 {
     const Brood__RunnerOrder *order = context->order;
     mode_t mask = umask(022); /* the child's is not meant for the parents */
@@ -126,9 +168,9 @@ static bool make_one(const struct exec_context *context, const Brood__Directory 
     umask(mask);
     if (made < 0) return false;
     bool is_childs = directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
-    if (is_childs) give_contents(context, directory, made);
     bool gives = order->has_uid && is_childs;
-    bool good = (!gives || fchown(made, order->uid, order->gid) == 0) &&
+    bool good = (!is_childs || give_contents(context, directory, made, other_user)) &&
+                (!gives || fchown(made, order->uid, order->gid) == 0) &&
                 fchmod(made, (mode_t)g_ascii_strtoull(directory->mode, NULL, 8)) == 0;
     close(made);
     return good;
@@ -152,10 +194,17 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))
             continue;
+        int64_t other_user = -1;
         if (claim(context, directory) &&
-            (stays_as_it_is(context, path) || make_one(context, directory)))
+            (stays_as_it_is(context, path) || make_one(context, directory, &other_user)))
             continue;
-        exec_context_fail(failure, "directory '%s' cannot be made", path);
+        if (other_user < 0) exec_context_fail(failure, "directory '%s' cannot be made", path);
+        else
+            *failure = start_failure_of(
+                BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+                "directory '%.200s' is in use by a child of another user (uid %u): "
+                "give both the same user or different paths, or stop that child",
+                path, (unsigned)other_user);
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;
     }

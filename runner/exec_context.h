@@ -16,7 +16,7 @@ struct exec_context {
     const Brood__ChildSpec *spec;
     GHashTable *variables; /* name → value; without those of env_files */
     struct view outside;   /* of the sandbox; -1: there is none, or no way back */
-    int directory_locks;   /* its claims on runtime directories; -1: it has none */
+    int directory_locks;   /* its claims on directories; -1: it has none */
     bool is_made;          /* directories and sandbox are there */
     bool is_cleaning_up;   /* commands run even without their working directory or env_files */
 };

@@ -28,7 +28,8 @@
 
 #define POLL_MS 20 /* for what gives no event: a pid file, a process that a kill has missed */
 #define PID_FILE_BYTES 4096
-#define DATA_POLL_MS 500 /* for a state directory that is missing */
+#define DATA_POLL_MS 500   /* for a state directory that is missing */
+#define FILES_POLL_MS 2000 /* for the first file in BROOD_DATA_DIR */
 #define HOOKS(message, list) #list, (message)->list, (message)->n_##list
 
 static struct child_exit exit_of(const struct task *task)
@@ -327,10 +328,19 @@ static void reload(struct runner *runner)
     runner_report(runner);
 }
 
+static void watch_for_files(struct runner *runner)
+{
+    runner_wait(runner, clock_boot_ms() + FILES_POLL_MS);
+    state_marks_refresh(&runner->context, &runner->report, false);
+    if (!state_marks_await_files(&runner->context, &runner->report)) runner_report(runner);
+}
+
 static void serve(struct runner *runner)
 {
     while (is_running(runner))
         if (runner->reload != runner->report.reloaded) reload(runner);
+        else if (state_marks_await_files(&runner->context, &runner->report))
+            watch_for_files(runner);
         else runner_wait(runner, RUNNER_FOREVER);
 }
 

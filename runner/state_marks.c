@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/message.h"
 #include "base/random.h"
+#include "model/spec/data_marks.h"
 #include "model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -13,18 +14,60 @@
 #define ATTRIBUTE "user.brood.data"
 #define MARK_SIZE (2 * RANDOM_ID_BYTES)
 
-static uint32_t hash_of(const Brood__Directory *directory)
+/* A directory that gets a mark. */
+struct place {
+    const Brood__Directory *state; /* NULL: BROOD_DATA_DIR */
+    uint32_t hash;
+};
+
+/* Fills `places`, which has room for DATA_MARKS_MAX, and returns their number. */
+static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
 {
-    return (uint32_t)hash_pair("state", directory->path);
+    size_t count = 0;
+    for (size_t i = 0; i < spec->n_directories; i++) {
+        const Brood__Directory *directory = spec->directories[i];
+        if (directory->type == BROOD__DIRECTORY__TYPE__STATE)
+            places[count++] =
+                (struct place){directory, (uint32_t)hash_pair("state", directory->path)};
+    }
+    /* With an unprivileged agent it contains the state directories, whose marks stand for it. */
+    if (count > 0 ? geteuid() == 0 : spec_is_bound(spec))
+        places[count++] = (struct place){NULL, (uint32_t)hash_pair("data", "")};
+    return count;
 }
 
-static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count,
-                                  const Brood__Directory *directory)
+/* For g_free. */
+static char *place_path(const struct exec_context *context, const struct place *place)
 {
-    if (directory->type != BROOD__DIRECTORY__TYPE__STATE) return NULL;
+    return place->state != NULL
+               ? directory_path(context, place->state)
+               : g_strdup(g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"));
+}
+
+/* -1 with errno. */
+static int place_open(const struct exec_context *context, const struct place *place)
+{
+    if (place->state != NULL) return directory_open(context, place->state);
+    g_autofree char *path = place_path(context, place);
+    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count, uint32_t hash)
+{
     for (size_t i = 0; i < count; i++)
-        if (marks[i]->path_hash == hash_of(directory)) return marks[i];
+        if (marks[i]->path_hash == hash) return marks[i];
     return NULL;
+}
+
+/* The mark that the directory must have; NULL if any directory will do. Every child has a
+ * BROOD_DATA_DIR, so that counts as data only while it has files. */
+static const Brood__DataMark *required_mark(const struct exec_context *context,
+                                            const struct place *place)
+{
+    const Brood__RunnerOrder *order = context->order;
+    const Brood__DataMark *mark = find_mark(order->marks, order->n_marks, place->hash);
+    if (mark == NULL || !spec_is_bound(context->spec)) return NULL;
+    return place->state != NULL || mark->filled ? mark : NULL;
 }
 
 /* ---------------------------------------------------------------- one directory */
@@ -67,10 +110,10 @@ static char *make_mark(int directory)
 }
 
 /* What is wrong with the directory, for g_free; or NULL. */
-static char *find_difference(const struct exec_context *context, const Brood__Directory *directory,
+static char *find_difference(const struct exec_context *context, const struct place *place,
                              const Brood__DataMark *mark)
 {
-    int opened = directory_open(context, directory);
+    int opened = place_open(context, place);
     if (opened < 0)
         return errno == ENOENT ? g_strdup("does not exist")
                                : g_strdup_printf("cannot be opened: %s", g_strerror(errno));
@@ -85,51 +128,58 @@ static char *find_difference(const struct exec_context *context, const Brood__Di
 
 char *state_marks_find_missing(const struct exec_context *context)
 {
-    const Brood__ChildSpec *spec = context->spec;
-    const Brood__RunnerOrder *order = context->order;
-    if (!spec_is_bound(spec)) return NULL;
-    for (size_t i = 0; i < spec->n_directories; i++) {
-        const Brood__Directory *directory = spec->directories[i];
-        const Brood__DataMark *mark = find_mark(order->marks, order->n_marks, directory);
-        g_autofree char *what = mark != NULL ? find_difference(context, directory, mark) : NULL;
+    struct place places[DATA_MARKS_MAX];
+    size_t count = list_places(context->spec, places);
+    for (const struct place *place = places; place < places + count; place++) {
+        const Brood__DataMark *mark = required_mark(context, place);
+        g_autofree char *what = mark != NULL ? find_difference(context, place, mark) : NULL;
         if (what == NULL) continue;
-        g_autofree char *path = directory_path(context, directory);
+        g_autofree char *path = place_path(context, place);
         g_autofree char *shown = g_utf8_make_valid(path, (gssize)strnlen(path, 200));
         const char *node = g_hash_table_lookup(context->variables, "BROOD_NODE");
-        return g_strdup_printf("its data is missing: the state directory '%s' %s; it starts once "
+        return g_strdup_printf("its data is missing: the %s directory '%s' %s; it starts once "
                                "the data is back (is a disk not mounted?); 'brood move %s %s "
                                "--rebind' starts it with whatever is there",
-                               shown, what, spec->name, node != NULL ? node : "NODE");
+                               place->state != NULL ? "state" : "data", shown, what,
+                               context->spec->name, node != NULL ? node : "NODE");
     }
     return NULL;
+}
+
+/* For a rollback to a spec with other paths. The list is ordered by last use, so the oldest go. */
+static void keep_former_marks(const Brood__RunnerOrder *order, Brood__RunnerReport *report)
+{
+    for (size_t i = 0; i < order->n_marks && report->n_marks < DATA_MARKS_MAX; i++)
+        if (find_mark(report->marks, report->n_marks, order->marks[i]->path_hash) == NULL)
+            report->marks[report->n_marks++] = message_copy(&order->marks[i]->base);
 }
 
 bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *report,
                       struct start_failure *failure)
 {
-    const Brood__RunnerOrder *order = context->order;
-    report->marks = g_new(Brood__DataMark *, context->spec->n_directories);
-    for (size_t i = 0; i < context->spec->n_directories; i++) {
-        const Brood__Directory *directory = context->spec->directories[i];
-        if (directory->type != BROOD__DIRECTORY__TYPE__STATE) continue;
-        const Brood__DataMark *known = find_mark(order->marks, order->n_marks, directory);
-        /* Never replace the mark of a bound child: its disk may have gone since the check. */
-        if (known != NULL && spec_is_bound(context->spec)) {
-            report->marks[report->n_marks++] = message_copy(&known->base);
+    struct place places[DATA_MARKS_MAX];
+    size_t count = list_places(context->spec, places);
+    report->marks = g_new(Brood__DataMark *, DATA_MARKS_MAX);
+    for (const struct place *place = places; place < places + count; place++) {
+        const Brood__DataMark *required = required_mark(context, place);
+        /* Never replace such a mark: its disk may have gone since the check. */
+        if (required != NULL) {
+            report->marks[report->n_marks++] = message_copy(&required->base);
             continue;
         }
-        int opened = directory_open(context, directory);
+        g_autofree char *path = place_path(context, place);
+        int opened = place_open(context, place);
         if (opened < 0) {
             report->n_marks = 0; /* a part of them would replace the whole list */
-            return exec_context_fail(failure, "state directory '%.200s' cannot be opened",
-                                     directory->path);
+            return exec_context_fail(failure, "directory '%.200s' cannot be opened", path);
         }
         Brood__DataMark *mark = message_new(&brood__data_mark__descriptor);
-        mark->path_hash = hash_of(directory);
+        mark->path_hash = place->hash;
         mark->mark = make_mark(opened);
         report->marks[report->n_marks++] = mark;
         close(opened);
     }
+    keep_former_marks(context->order, report);
     state_marks_refresh(context, report, false);
     return true;
 }
@@ -137,13 +187,22 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
 void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport *report,
                          bool may_be_emptied)
 {
-    for (size_t i = 0; i < context->spec->n_directories; i++) {
-        const Brood__Directory *directory = context->spec->directories[i];
-        Brood__DataMark *mark = find_mark(report->marks, report->n_marks, directory);
+    struct place places[DATA_MARKS_MAX];
+    size_t count = list_places(context->spec, places);
+    for (const struct place *place = places; place < places + count; place++) {
+        Brood__DataMark *mark = find_mark(report->marks, report->n_marks, place->hash);
         if (mark == NULL || (mark->filled && !may_be_emptied)) continue;
-        int opened = directory_open(context, directory);
+        int opened = place_open(context, place);
         if (opened < 0) continue;
         if (has_mark(opened, mark->mark)) mark->filled = directory_has_files(opened, ".");
         close(opened);
     }
+}
+
+bool state_marks_await_files(const struct exec_context *context, const Brood__RunnerReport *report)
+{
+    struct place places[DATA_MARKS_MAX];
+    if (list_places(context->spec, places) != 1 || places[0].state != NULL) return false;
+    const Brood__DataMark *mark = find_mark(report->marks, report->n_marks, places[0].hash);
+    return mark != NULL && !mark->filled;
 }

@@ -240,7 +240,8 @@ static bool data_directory_claim(const char *path, const struct warden_start *st
     if (foreign && rmdir(path) != 0) {
         *failure = start_failure_of(BAD_DIRECTORY, true,
                                     "data directory '%s' has files of another user (uid %u): "
-                                    "remove it, or chown it to uid %u",
+                                    "if they are this child's, 'chown -R' it to uid %u; "
+                                    "otherwise move it away",
                                     path, status.st_uid, user);
         return false;
     }

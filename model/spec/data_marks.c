@@ -4,11 +4,13 @@
 #include <glib.h>
 #include <string.h>
 
+G_STATIC_ASSERT(DATA_MARKS_MAX > LIMIT_PROCESS_ITEMS);
+
 bool data_marks_are_valid(Brood__DataMark *const *marks, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         if (marks[i]->mark == NULL || strlen(marks[i]->mark) > LIMIT_DATA_MARK_SIZE) return false;
-    return count <= LIMIT_PROCESS_ITEMS;
+    return count <= DATA_MARKS_MAX;
 }
 
 void data_marks_copy(Brood__DataMark ***to, size_t *to_count, Brood__DataMark *const *from,

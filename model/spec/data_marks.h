@@ -5,6 +5,10 @@
 #include "model/brood.pb-c.h"
 #include <stdbool.h>
 
+/* In one list: all directories of a spec, BROOD_DATA_DIR, and some former paths. They take up to
+ * half of the datagram of a runner's report. */
+#define DATA_MARKS_MAX 40
+
 /* Whether a list from an agent is within the limits. */
 bool data_marks_are_valid(Brood__DataMark *const *marks, size_t count);
 

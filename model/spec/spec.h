@@ -56,7 +56,7 @@ const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
 /* The lowest that carries out all of a canonical spec. */
 unsigned spec_level(const Brood__ChildSpec *spec);
 
-/* Whether a canonical spec has a field that only a runner (runner/) can carry out. */
+/* Whether a canonical spec has a field that only a runner (runner/) can carry out, or is bound. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
 /* Whether it has hooks.after_stop, or a runtime directory to be removed. */
 bool spec_needs_cleanup(const Brood__ChildSpec *spec);

@@ -57,7 +57,7 @@ bool spec_needs_runner(const Brood__ChildSpec *spec)
 {
     return spec->n_env_files > 0 || spec->n_directories > 0 || spec->process != NULL ||
            spec->sandbox != NULL || spec->hooks != NULL || spec_reload(spec)->n_commands > 0 ||
-           spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN;
+           spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN || spec_is_bound(spec);
 }
 
 bool spec_needs_cleanup(const Brood__ChildSpec *spec)

@@ -266,6 +266,14 @@ bool __wrap_waits_any_uninterruptible(void)
     return false;
 }
 
+/* Runners are not simulated, nor are the directories that one would check for a bound child. */
+bool __wrap_spec_needs_runner(const Brood__ChildSpec *spec);
+bool __wrap_spec_needs_runner(const Brood__ChildSpec *spec)
+{
+    (void)spec;
+    return false;
+}
+
 /* ---- the link to the warden */
 
 static const int no_output[2] = {-1, -1};

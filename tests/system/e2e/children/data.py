@@ -91,6 +91,83 @@ def a_bound_child_starts_only_with_its_own_state_directory(cluster):
         shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
 
 
+@scenario(servers=1, agents=1)
+def a_rollback_waits_for_the_former_state_directory(cluster):
+    path, note = f"brood-test-{os.getpid()}-former", pathlib.Path(cluster.directory, "where")
+    spec = {
+        "name": "db",
+        "command": ["/bin/sh", "-c", SCRIPT, str(note)],
+        "ready": {"type": "command", "command": ["test", "-s", str(note)]},
+    }
+    try:
+        cluster.put({**spec, "directories": [{"type": "state", "path": f"{path}/v1"}]})
+        first = pathlib.Path(note.read_text().strip())
+        cluster.put({**spec, "directories": [{"type": "state", "path": f"{path}/v2"}]})
+        db = cluster.child("db")
+        first.rename(first.with_name("away"))
+        brood(cluster, "rollback", "db", "--no-wait")
+        waits_for_data(cluster, "v1' does not exist")
+        first.with_name("away").rename(first)
+        runs_again(cluster, db)
+    finally:
+        shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
+
+
+@scenario(servers=1, agents=1)
+def a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
+    note = pathlib.Path(cluster.directory, "where")
+    spec = {
+        "name": "db",
+        "command": ["/bin/sh", "-c", 'echo "$BROOD_DATA_DIR" >"$0"; exec sleep 1000', str(note)],
+        "ready": {"type": "command", "command": ["test", "-s", str(note)]},
+    }
+    cluster.put(spec)
+    data, pid = pathlib.Path(note.read_text().strip()), cluster.child("db")["pid"]
+    cluster.put({**spec, "placement": {"bind_to_data": True}})
+    expect_equal(cluster.child("db")["pid"], pid, "its process after it was bound")
+    brood(cluster, "restart", "db")
+    brood(cluster, "stop", "db")
+    data.rmdir()  # it has never had files
+    brood(cluster, "start", "db")
+
+    (data / "rows").touch()
+    db = cluster.child("db")
+    brood(cluster, "stop", "db")
+    data.rename(data.with_name("away"))
+    brood(cluster, "start", "db", "--no-wait")
+    waits_for_data(cluster, "is not the one")
+    data.with_name("away").rename(data)
+    runs_again(cluster, db)
+
+    brood(cluster, "stop", "db")
+    (data / "rows").unlink()
+    brood(cluster, "start", "db", "--no-wait")
+    waits_for_data(cluster, "has been emptied")
+    brood(cluster, "move", "db", db["node"], "--rebind")
+
+
+@scenario(servers=1, agents=1)
+def a_directory_is_not_taken_from_a_running_child(cluster):
+    if os.geteuid() != 0:
+        return
+    os.chmod(cluster.directory, 0o711)
+    state = pathlib.Path(f"/var/lib/brood-test-{os.getpid()}-shared")
+    spec = {"command": ["sleep", "1000"], "directories": [{"type": "state", "path": state.name}]}
+    try:
+        for name, user in (("backup", None), ("first", "nobody"), ("same", "nobody")):
+            cluster.put({**spec, "name": name, "user": user})
+        cluster.api("PUT", "/v1/children/other", {**spec, "user": "daemon"}, status=201)
+        other = cluster.wait_state("other", "failed")
+        expect_equal(other["failure"], "bad_directory", other["reason"])
+        expect("in use by a child of another user" in other["reason"], other["reason"])
+        expect_equal(state.owner(), "nobody", "the owner while it is in use")
+        brood(cluster, "stop", "backup", "first", "same")
+        brood(cluster, "restart", "other")
+        expect_equal(state.owner(), "daemon", "the owner afterwards")
+    finally:
+        shutil.rmtree(state, ignore_errors=True)
+
+
 @scenario(servers=1, agents=2)
 def an_event_says_that_a_child_has_left_files_behind(cluster):
     for name, script in (("writer", ': >"$BROOD_DATA_DIR/file"'), ("other", ":")):
