@@ -4,7 +4,6 @@ mirror, and on request to npm's registry."""
 import contextlib
 import ctypes
 import os
-import re
 import shutil
 import signal
 import socket
@@ -14,6 +13,7 @@ import threading
 import urllib.parse
 
 import harness
+from distribution import debootstrap
 from harness import call, expect
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -49,14 +49,6 @@ def why_not(directory):
         if done.returncode
         else None
     )
-
-
-def mirror():
-    """The first address in this machine's own apt sources that has Debian itself."""
-    addresses = re.findall(
-        r"^'(\S+/debian)/dists/", call("apt-get", "--print-uris", "update"), re.MULTILINE
-    )
-    return addresses[0] if addresses else "http://deb.debian.org/debian"
 
 
 # ---------------------------------------------------------------- the way to the mirror
@@ -130,7 +122,7 @@ class Machine:
     def __init__(self, directory, release, address):
         self.base, self.address = os.path.join(directory, release), urllib.parse.urlsplit(address)
         if not os.path.exists(self.base):
-            self.install(release, address)
+            self.install(release)
         self.directory = tempfile.mkdtemp(prefix=f"{release}.", dir=directory)
         self.cgroups = Cgroups(os.path.basename(self.directory))
         self.shell = None
@@ -140,21 +132,9 @@ class Machine:
             self.close()
             raise
 
-    def install(self, release, address):
+    def install(self, release):
         unfinished = f"{self.base}.unfinished"
-        shutil.rmtree(unfinished, ignore_errors=True)
-        scripts = "/usr/share/debootstrap/scripts"
-        # Newer than this machine's debootstrap.
-        script = release if os.path.exists(f"{scripts}/{release}") else "sid"
-        call(
-            "debootstrap",
-            "--variant=minbase",
-            "--include=git,ca-certificates,sudo",
-            release,
-            unfinished,
-            address,
-            f"{scripts}/{script}",
-        )
+        debootstrap(release, unfinished, ["git", "ca-certificates", "sudo"])
         call("chroot", unfinished, "useradd", "--create-home", "--shell", "/bin/bash", "ann")
         for path, text in {
             "sudoers.d/ann": "ann ALL=(ALL) NOPASSWD: ALL\n",
