@@ -15,6 +15,8 @@ packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"
 # For the test of a fresh machine.
 packages_fresh="debootstrap git iproute2"
+# For tests/vm/run.
+packages_vm="debootstrap debhelper e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"
 
 # packages_missing NAME...: prints those that are not installed.
 packages_missing() {

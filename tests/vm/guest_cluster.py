@@ -1,0 +1,144 @@
+"""Clusters in which the guest runs brood from its package, under the shipped systemd units."""
+
+import contextlib
+import pathlib
+import shlex
+
+from cluster import Cluster
+from harness import Failure, call, expect, wait_until
+from image import GUEST_ADDRESS, GUEST_NAME, HOST_ADDRESS
+
+PORT, AGENT_PORT = 4700, 4702
+HOST_NAME = "host"
+WAIT_SECONDS = 120
+SLEEP = ["--", "sleep", "infinity"]
+
+
+class GuestCluster(Cluster):
+    """The base of the two kinds below. `package` is the file that was installed in `guest`."""
+
+    def __init__(self, tools, directory, guest, agents):
+        super().__init__(tools, directory, PORT, servers=1, agents=agents)
+        self.guest, self.package = guest, tools.package
+        self.lease_ms = int(7500 * self.slow)  # the default, unless --slow is given
+
+    def configure(self, role, settings):
+        """Overrides settings in the guest's server.conf or agent.conf."""
+        path = f"/etc/brood/{role}.conf"
+        lines = shlex.join(f"{name} = {value}" for name, value in settings.items())
+        self.guest.run(
+            f"sed -Ei '/^({'|'.join(settings)}) =/d' {path}; printf '%s\\n' {lines} >>{path}"
+        )
+
+    def stop(self):
+        """Also saves the guest's journal, whose end the runner shows after a failure."""
+        with contextlib.suppress(Failure):
+            journal = self.guest.run("journalctl --no-pager --output=short-precise", 30)
+            pathlib.Path(self.directory, "journal.log").write_text(journal + "\n", "utf-8")
+        self.guest.close()
+        super().stop()
+
+    def wait(self, what, condition):
+        return wait_until(what, condition, WAIT_SECONDS * self.slow, 0.5)
+
+    def cli(self, *arguments):
+        """Runs the command line on the host, and returns its output. It must succeed."""
+        done = self.run(*arguments, timeout=WAIT_SECONDS)
+        expect(done.returncode == 0, f"brood {' '.join(arguments)}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def start_child(self, name, *arguments):
+        """`brood run`. Returns the child once it is running."""
+        self.cli("run", name, "--no-wait", *arguments)
+        return self.wait_running(name)
+
+    def wait_running(self, name, node=GUEST_NAME, after=None):
+        """Returns the child once it runs on `node`; with `after`, in a later start than that."""
+
+        def running():
+            child = self.child(name, timeout=5)
+            expect(
+                (child["state"], child["node"]) == ("running", node)
+                and (after is None or child["fence"] > after["fence"]),
+                f"{child['state']} on {child['node']}: {child['reason']}",
+            )
+            return child
+
+        return self.wait(f"{name} runs {'again ' if after else ''}on {node}", running)
+
+    def expect_undisturbed(self, before):
+        """The child is still the same process as in `before`, for the server and for the guest."""
+        now = self.child(before["name"])
+        expect(
+            all(now[field] == before[field] for field in ("state", "pid", "fence")),
+            f"{now['name']} had pid {before['pid']}, and is now {now['state']} with pid "
+            f"{now['pid']}; last exit: {now['last_exit']}",
+        )
+        self.guest.run(f"kill -0 {before['pid']}")
+
+
+class SingleMachine(GuestCluster):
+    """The server and the only node are in the guest. The API listens on the network, so that the
+    host can use it. With `started=False` the scenario calls `start_units` itself."""
+
+    def __init__(self, tools, directory, guest, started=True):
+        super().__init__(tools, directory, guest, agents=1)
+        self.started = started
+
+    def address(self, server=1):
+        return f"{GUEST_ADDRESS}:{PORT}"
+
+    def start(self):
+        self.configure(
+            "server",
+            {
+                "http": f"0.0.0.0:{PORT}",
+                "advertise-http": self.address(),
+                "insecure": "true",
+                "lease-ms": self.lease_ms,
+            },
+        )
+        if self.started:
+            self.start_units()
+
+    def start_units(self):
+        self.guest.run("systemctl enable --no-reload --now brood-server brood-agent; sync")
+        self.wait_ready(WAIT_SECONDS)
+
+
+class TwoMachines(GuestCluster):
+    """The server and a second node are on the host, and outlive the guest. `agent` holds further
+    settings of the guest's agent. A child with PREFER_GUEST starts in the guest, and may move."""
+
+    PREFER_GUEST = ["--prefer", "machine == guest"]
+
+    def __init__(self, tools, directory, guest, agent=None):
+        super().__init__(tools, directory, guest, agents=2)
+        self.agent_settings = agent or {}
+        self.server_flags = ["--insecure", "--lease-ms", str(self.lease_ms)]
+        self.server_flags += ["--raft", f"127.0.0.1:{PORT + 1}"]  # otherwise it needs a secret
+
+    def address(self, server=1):
+        return f"{HOST_ADDRESS}:{PORT}"
+
+    def new_programs(self):
+        agent = self.new_agent(HOST_NAME)
+        agent.flags = ["--http", f"{HOST_ADDRESS}:{AGENT_PORT}", "--insecure"]
+        return [self.new_server(1), agent]
+
+    def start(self):
+        # The host's children write below these, which must not touch the real ones.
+        for path in ("/var/lib", "/mnt"):
+            call("mount", "-t", "tmpfs", "tmpfs", path)
+        self.configure(
+            "agent",
+            {
+                "servers": self.url(),
+                "http": f"{GUEST_ADDRESS}:{AGENT_PORT}",
+                "insecure": "true",
+                "label": "machine=guest",
+                **self.agent_settings,
+            },
+        )
+        self.guest.run("systemctl enable --no-reload --now --no-block brood-agent; sync")
+        super().start(WAIT_SECONDS)
