@@ -226,12 +226,9 @@ static void judge_child(cJSON *status, const cJSON *child, const struct status_k
     const char *name = name_of(child);
     const char *state = json_string(child, "state");
     g_autofree char *subject = g_strconcat("child ", name, NULL);
-    const cJSON *binding = json_member(child, "binding");
-    if (json_true(binding, "waits")) {
-        g_autofree char *advice =
-            g_strdup_printf("make its data on %s available again; use --rebind only if that is "
-                            "lost, or you have copied it",
-                            json_string_or_empty(binding, "node"));
+    if (json_true(json_member(child, "binding"), "waits")) {
+        const char *advice = "resolve what keeps it from starting; use --rebind only if its data "
+                             "is lost, or you have copied it";
         add_problem(status, subject, advice, "%s: %s", state, reason_of(child));
         return;
     }

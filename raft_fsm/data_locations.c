@@ -80,16 +80,22 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
 
 /* ------------------------------------------------------------------ changes */
 
-static void locate(struct child_record *next, const struct node_record *node, uint64_t index,
-                   bool provisional)
+static Brood__DataLocation *location_new(const struct node_record *node, uint64_t index,
+                                         bool provisional)
 {
     Brood__DataLocation *data = message_new(&brood__data_location__descriptor);
     data->node = g_strdup(node->name);
     data->agent_id = g_strdup(agent_id_of(node));
     data->index = index;
     data->provisional = provisional;
+    return data;
+}
+
+static void locate(struct child_record *next, const struct node_record *node, uint64_t index,
+                   bool provisional)
+{
     message_free(next->rare->data);
-    next->rare->data = data;
+    next->rare->data = location_new(node, index, provisional);
 }
 
 static void note_left_behind(struct state *state, const struct child_record *next, const char *what,
@@ -184,22 +190,6 @@ void data_apply_end(struct child_record *next, const Brood__ChildStatus *status)
     g_clear_pointer(&next->rare->data, message_free);
 }
 
-void data_follow_stray(struct state *state, const char *node, const Brood__LiveChild *live)
-{
-    const struct child_record *child = state_child(state, live->name);
-    if (child == NULL || !child->spec->bound || live->epoch <= child->epoch) return;
-    const Brood__DataLocation *data = child->rare->data;
-    if (data != NULL && (live->epoch <= data->index || data_is_on(data, state_node(state, node))))
-        return;
-    struct child_record *next = child_copy(child);
-    locate(next, state_node(state, node), MIN(live->epoch, state->revision), false);
-    string_set(&next->rare->move_to, NULL);
-    state_store_child(state, next, NULL);
-    g_autofree char *reason = g_strdup_printf(
-        "its newest process from before the recovery is on '%s', and so is its data", node);
-    state_note_child(state, next, "rebound", reason);
-}
-
 /* --------------------------------------------------------- removed children */
 
 struct retained_locations {
@@ -255,6 +245,8 @@ void data_inherit(struct state *state, struct child_record *next)
     if (link == NULL) return;
     message_autofree Brood__SnapshotDataLocation *entry = take_retained(state->retained, link);
     g_assert(next->rare->data == NULL);
+    if (entry->location->provisional && !next->spec->bound && !next->spec->has_state) return;
+    entry->location->provisional = false;
     next->rare->data = g_steal_pointer(&entry->location);
 }
 
@@ -272,6 +264,51 @@ const char *data_restore(struct state *state, const Brood__SnapshotDataLocation 
         return "a data location comes twice";
     add_retained(state->retained, message_copy(&retained->base));
     return NULL;
+}
+
+/* ----------------------------------------------------------------- recovery */
+
+/* Whether a process of that epoch on `node` shows that `data`, which may be NULL, is out of date.
+ */
+static bool is_superseded(const Brood__DataLocation *data, const struct node_record *node,
+                          uint64_t epoch)
+{
+    return data == NULL || (epoch > data->index && !data_is_on(data, node));
+}
+
+/* The spec of the process is lost, so it may have had no data. The location is therefore
+ * provisional: data_inherit gives it only to a child that has data. */
+static void retain_stray(struct state *state, const struct node_record *node,
+                         const Brood__LiveChild *live)
+{
+    GList *link = g_hash_table_lookup(state->retained->by_name, live->name);
+    const Brood__SnapshotDataLocation *old = link != NULL ? link->data : NULL;
+    if (old != NULL && !is_superseded(old->location, node, live->epoch)) return;
+    Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
+    entry->name = g_strdup(live->name);
+    entry->location = location_new(node, MIN(live->epoch, state->revision), true);
+    if (link != NULL) message_free(take_retained(state->retained, link));
+    add_retained(state->retained, entry);
+}
+
+void data_follow_stray(struct state *state, const char *node, const Brood__LiveChild *live)
+{
+    const struct child_record *child = state_child(state, live->name);
+    const struct node_record *record = state_node(state, node);
+    if (child == NULL) {
+        retain_stray(state, record, live);
+        return;
+    }
+    if (!child->spec->bound || live->epoch <= child->epoch ||
+        !is_superseded(child->rare->data, record, live->epoch))
+        return;
+    struct child_record *next = child_copy(child);
+    locate(next, record, MIN(live->epoch, state->revision), false);
+    string_set(&next->rare->move_to, NULL);
+    state_store_child(state, next, NULL);
+    g_autofree char *reason = g_strdup_printf(
+        "its newest process from before the recovery is on '%s', and so is its data", node);
+    state_note_child(state, next, "rebound", reason);
 }
 
 /* --------------------------------------------------------------- invariants */

@@ -41,7 +41,8 @@ void data_apply_status(struct child_record *next, const Brood__ChildStatus *stat
 /* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. */
 void data_apply_end(struct child_record *next, const Brood__ChildStatus *status);
 /* After a recovery: `node` runs a process that the state does not have there. If that is newer than
- * the child's binding, the child was rebound in the lost history, and is now rebound again. */
+ * the child's binding, the child was rebound in the lost history, and is now rebound again. If
+ * there is no such child, the node is retained as the location for one that is created again. */
 void data_follow_stray(struct state *state, const char *node, const Brood__LiveChild *live);
 
 /* The locations of removed children: at most LIMIT_RETAINED_LOCATIONS, the newest ones. */

@@ -66,6 +66,7 @@ char *state_target_absence(const struct state *state, const char *target)
     else if (child->state == BROOD__CHILD_STATE__FAILED) why = "has failed";
     else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) why = "is stopped";
     else if (child->node != NULL) why = "is about to be stopped or moved";
+    else if (child->rare->turn == TURN(WAITS)) why = "waits for the siblings that start before it";
     return g_strdup_printf(REFUSAL_FOLLOWS " '%s', which %s", target, why);
 }
 
@@ -74,6 +75,7 @@ char *state_target_absence(const struct state *state, const char *target)
 bool follower_is_tied(const struct state *state, const struct child_record *child)
 {
     if (child->spec->follows == NULL) return false;
+    if (child->spec->bound && child_binding(child) == NULL) return true;
     const struct child_record *target = state_child(state, child->spec->follows);
     return target == NULL || child->rare->turn != TURN(STARTS) ||
            target->rare->turn != TURN(WAITS) ||

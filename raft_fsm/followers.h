@@ -16,7 +16,8 @@ const char *state_target_node(const struct state *state, const char *target);
 char *state_target_absence(const struct state *state, const char *target);
 
 /* Whether the child is placed by its target. It is not if it has none, or if their supervisor
- * starts it before the target, in which case each would wait for the other. */
+ * starts it before the target, in which case each would wait for the other. But one that is
+ * about to be bound to its data always is, because it could not follow later. */
 bool follower_is_tied(const struct state *state, const struct child_record *child);
 /* Why same_node_as forbids the node to the child (static), or NULL. It complements
  * node_refuses_child. */

@@ -126,6 +126,17 @@ static int check_stop(struct api *api, const char *name, uint64_t since)
     return exit_code;
 }
 
+/* After a move of a bound child that is stopped. */
+static void show_next_start(const char *name, const cJSON *binding)
+{
+    if (json_true(binding, "rebind"))
+        printf("%s: stopped; 'brood start %s' rebinds it\n", name, name);
+    else
+        printf("%s: stopped; it stays bound to its data on %s, and 'brood start %s' starts it "
+               "there\n",
+               name, json_string_or_empty(binding, "node"), name);
+}
+
 static int await_child(struct api *api, const struct pending *pending, const char *name,
                        const struct action *action, struct wait *wait)
 {
@@ -135,7 +146,11 @@ static int await_child(struct api *api, const struct pending *pending, const cha
     /* A replica may have been on its way out, after a scale-down for example. */
     if (!wait_child(api, name, wait, &response))
         return is_replica && response.status == 404 ? EXIT_DONE : api_fail(&response);
-    if (output_is_for_people() && action->goal != WAIT_REMOVED)
+    const cJSON *binding = json_member(response.json, "binding");
+    bool is_deferred =
+        action->goal == WAIT_MOVED && cJSON_IsObject(binding) && wait_stays_down(response.json);
+    if (output_is_for_people() && is_deferred) show_next_start(name, binding);
+    else if (output_is_for_people() && action->goal != WAIT_REMOVED)
         show_state_line(name, response.json);
     if (!is_replica) print_for_scripts(&response, name, action);
     return check_stop(api, name, pending->index);

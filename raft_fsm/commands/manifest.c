@@ -5,6 +5,7 @@
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/limits.h"
+#include "model/spec/spec.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
@@ -61,9 +62,11 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
         !check_blobs_exist(state, spec, "/children", fault))
         return false;
-    return state_workload(state, spec->name, &old)
-               ? check_owner(checking, spec->name, old.newest.spec, spec)
-               : check_name_free(state, spec->name, "/children", fault);
+    if (!state_workload(state, spec->name, &old))
+        return check_name_free(state, spec->name, "/children", fault);
+    return check_owner(checking, spec->name, old.newest.spec, spec) &&
+           workload_check_keeps_data(state, spec->name, spec->service != NULL,
+                                     count_of(checking, spec->name), "/children", fault);
 }
 
 static void add_joining(struct checking *checking, char *supervisor, size_t count)
@@ -294,6 +297,43 @@ static void find_omitted(struct checking *checking)
     else state_each_supervised(checking->state, supervisor, visit_omitted_child, checking);
 }
 
+/* State directory → the name of the bound child or service that has it and is pruned. */
+static GHashTable *pruned_state_directories(const struct checking *checking)
+{
+    GHashTable *pruned = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    const GPtrArray *plan = checking->result->plan;
+    for (size_t i = checking->command->n_children; i < plan->len; i++) {
+        const Brood__PlanStep *step = plan->pdata[i];
+        struct workload old;
+        if (!state_workload(checking->state, step->name, &old) || !old.newest.spec->bound) continue;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(old.newest.spec);
+        for (size_t j = 0; j < spec->n_directories; j++)
+            if (spec->directories[j]->type == BROOD__DIRECTORY__TYPE__STATE)
+                g_hash_table_insert(pruned, g_strdup(spec->directories[j]->path), step->name);
+    }
+    return pruned;
+}
+
+/* An entry that has the state directory of a pruned one has probably been renamed. */
+static void warn_of_renames(const struct checking *checking)
+{
+    g_autoptr(GHashTable) pruned = pruned_state_directories(checking);
+    for (size_t i = 0; i < checking->command->n_children; i++) {
+        const Brood__ChildSpec *spec = checking->command->children[i];
+        Brood__PlanStep *step = checking->result->plan->pdata[i];
+        for (size_t j = 0; j < spec->n_directories && strcmp(step->action, "none") != 0; j++) {
+            const Brood__Directory *directory = spec->directories[j];
+            const char *old = g_hash_table_lookup(pruned, directory->path);
+            if (old == NULL || directory->type != BROOD__DIRECTORY__TYPE__STATE) continue;
+            step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
+            step->warnings[step->n_warnings++] = g_strdup_printf(
+                "it is not bound to the data that '%s' has in the state directory '%s'; to use "
+                "that, remove '%s' first, and name its node in placement.require",
+                old, directory->path, old);
+        }
+    }
+}
+
 /* --------------------------------------------------------------- supervisor */
 
 /* The manifest's PutSupervisor; its spec is NULL if there is none. A manifest that names a
@@ -406,6 +446,42 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
     }
     if (names->len > 0) g_ptr_array_add(names, NULL);
     return (char **)g_ptr_array_free(names, names->len == 0);
+}
+
+/* Whether the supervisor has an order once the manifest is applied. */
+static bool will_be_ordered(const struct checking *checking, const char *name)
+{
+    Brood__SupervisorSpec plain;
+    const Brood__SupervisorSpec *put =
+        supervisor_to_put(checking->state, checking->command, &plain).spec;
+    if (put != NULL && strcmp(put->name, name) == 0)
+        return put->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+    const struct supervisor_record *supervisor = state_supervisor(checking->state, name);
+    return supervisor != NULL && supervisor_is_ordered(supervisor);
+}
+
+/* A bound follower that starts before its target would wait for it in vain: see follower_is_tied.
+ */
+static bool check_bound_followers(const struct checking *checking)
+{
+    const Brood__ApplyManifest *command = checking->command;
+    for (size_t i = 0; i < command->n_children; i++) {
+        const Brood__ChildSpec *spec = command->children[i];
+        const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
+        if (target == NULL || !spec_is_bound(spec) || !will_be_ordered(checking, spec->supervisor))
+            continue;
+        for (size_t j = i + 1; j < command->n_children; j++) {
+            const Brood__ChildSpec *later = command->children[j];
+            bool is_target = later->service != NULL ? replica_index(later->name, target) >= 0
+                                                    : strcmp(later->name, target) == 0;
+            if (is_target && strcmp(later->supervisor, spec->supervisor) == 0)
+                return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
+                                 "'%s' is bound to its data, so it cannot start before '%s', its "
+                                 "placement.same_node_as: list it after '%s'",
+                                 spec->name, target, later->name);
+        }
+    }
+    return true;
 }
 
 static bool changes_order(const struct state *state, const Brood__ApplyManifest *command)
@@ -543,7 +619,8 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking))
         return false;
     find_omitted(&checking);
-    if (!check_rooms(&checking)) return false;
+    warn_of_renames(&checking);
+    if (!check_rooms(&checking) || !check_bound_followers(&checking)) return false;
     if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";
     return check_plan(state, command, result);

@@ -89,7 +89,9 @@ static bool check_target(const struct state *state, const struct change *change,
 {
     if (change->target == NULL) return true;
     struct room_request room = {.supervisor = change->target->supervisor, .field = ""};
-    if (!check_supervisor_room(state, &room, fault) || !check_names(state, change, fault))
+    if (!check_supervisor_room(state, &room, fault) || !check_names(state, change, fault) ||
+        !workload_check_keeps_data(state, change->name, change->target->service != NULL,
+                                   change->count, "", fault))
         return false;
     if (change->target->blobs == NULL) return true;
     message_autofree Brood__ChildSpec *spec = spec_unpack(change->target);

@@ -1,6 +1,7 @@
 #include "raft_fsm/deployments/workload.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
+#include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/services/services_internal.h"
 
@@ -39,6 +40,23 @@ GPtrArray *workload_children(const struct state *state, const char *name)
     if (state_service(state, name) != NULL)
         state_each_replica(state, name, NULL, collect_replica, children);
     return children;
+}
+
+bool workload_check_keeps_data(const struct state *state, const char *name, bool is_service,
+                               int32_t count, const char *field, struct fault *fault)
+{
+    struct workload old;
+    if (!state_workload(state, name, &old) || !old.newest.spec->bound) return true;
+    if (is_service == (old.service != NULL) &&
+        (!is_service || (count == COUNT_PER_NODE) == (old.service->count == COUNT_PER_NODE)))
+        return true;
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    const char *node = children->len == 1 ? child_bound_node(children->pdata[0]) : NULL;
+    return fault_set(fault, FAULT_CONFLICT, field,
+                     "'%s' is bound to its data, which this change of 'count' would leave behind; "
+                     "'brood rm %s' keeps its state directories: run that, then apply it with "
+                     "placement.require 'node == %s'",
+                     name, name, node != NULL ? node : "NODE");
 }
 
 /* ------------------------------------------------------------- running well */

@@ -8,6 +8,7 @@
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
 
+#include "model/fault.h"
 #include "raft_fsm/deployments/history.h"
 
 /* Borrowed until the state changes. */
@@ -21,6 +22,12 @@ bool state_workload(const struct state *state, const char *name, struct workload
 /* The child of that name and the replicas of that service, without surge replicas and those that
  * are being removed. The array borrows them, and the caller unrefs it. */
 GPtrArray *workload_children(const struct state *state, const char *name);
+
+/* Refuses to add or remove the `count` of a workload that is bound to its data, or to change it to
+ * or from per_node: its children would get new names, which are not bound to that data. `count` is
+ * ignored unless it is to be a service. */
+bool workload_check_keeps_data(const struct state *state, const char *name, bool is_service,
+                               int32_t count, const char *field, struct fault *fault);
 
 /* Has the newest generation run well, or is there a process that shows it now? */
 bool workload_ran_well(const struct state *state, const struct workload *workload);

@@ -31,6 +31,15 @@ START_TEST(running_is_waited_for_until_it_is_out_of_reach)
 }
 END_TEST
 
+START_TEST(a_move_of_a_stopped_bound_child_is_complete)
+{
+    cJSON *child = cJSON_Parse("{\"state\":\"stopped\",\"desired\":\"stopped\",\"binding\":{}}");
+    ck_assert_int_eq(wait_judge(child, WAIT_MOVED), WAIT_REACHED);
+    ck_assert_int_eq(wait_judge(child, WAIT_RUNNING), WAIT_NEVER);
+    cJSON_Delete(child);
+}
+END_TEST
+
 START_TEST(one_that_is_asked_for_its_state_is_not_yet_where_it_will_be)
 {
     cJSON *child = cJSON_Parse("{\"state\":\"running\",\"desired\":\"running\",\"node\":\"n1\"}");
@@ -92,6 +101,7 @@ Suite *wait_suite(void)
     Suite *suite = suite_create("wait");
     TCase *all = tcase_create("all");
     tcase_add_test(all, running_is_waited_for_until_it_is_out_of_reach);
+    tcase_add_test(all, a_move_of_a_stopped_bound_child_is_complete);
     tcase_add_test(all, one_that_is_asked_for_its_state_is_not_yet_where_it_will_be);
     tcase_add_test(all, stopped_is_waited_for_while_it_is_wanted);
     tcase_add_test(all, a_stop_and_the_first_start_after_it_are_on_the_child_s_own_time);

@@ -470,23 +470,119 @@ START_TEST(an_event_says_what_an_unbound_child_leaves_behind)
 }
 END_TEST
 
+/* The node registers with a process of "db". */
+static void register_with_db(const char *node, uint64_t epoch)
+{
+    Brood__Command *command = register_node(node, node, "boot");
+    Brood__AgentRegistration *registration = command->register_node->registration;
+    registration->past = message_new(&brood__agent_past__descriptor);
+    registration->children = g_new(Brood__LiveChild *, 1);
+    registration->children[registration->n_children++] =
+        message_of(&brood__live_child__descriptor, "{'name':'db'}");
+    MESSAGE_SET(registration->children[0], epoch, epoch);
+    must(command);
+}
+
 START_TEST(a_recovery_learns_of_a_rebind_that_the_copy_has_missed)
 {
     start_on_n1(STATE_DIRECTORY);
     uint64_t later_epoch = state_revision(state) + 10;
     must(era_command_new(state, state_at_ms(state) + 60000, NULL));
-    Brood__Command *n2 = register_node("n2", "n2", "boot");
-    Brood__AgentRegistration *registration = n2->register_node->registration;
-    registration->past = message_new(&brood__agent_past__descriptor);
-    registration->children = g_new(Brood__LiveChild *, 1);
-    registration->children[registration->n_children++] =
-        message_of(&brood__live_child__descriptor, "{'name':'db'}");
-    MESSAGE_SET(registration->children[0], epoch, later_epoch);
-    must(n2);
+    register_with_db("n2", later_epoch);
     must(register_node("n1", "n1", "boot"));
     must(settle_era_command(state));
     must(register_node("n2", "n2", "boot")); /* it has killed that process */
     ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
+START_TEST(a_recovery_learns_where_a_child_ran_that_the_copy_lacks)
+{
+    enum { CREATED_EARLY, CREATED_LATE, WITHOUT_DATA };
+    add_node("n1", "a"), add_node("n2", "b");
+    uint64_t later_epoch = state_revision(state) + 10;
+    must(era_command_new(state, state_at_ms(state) + 60000, NULL));
+    if (_i == CREATED_EARLY) put(STATE_DIRECTORY);
+    register_with_db("n2", later_epoch);
+    register_with_db("n1", later_epoch - 1);
+    must(settle_era_command(state));
+    must(register_node("n1", "n1", "boot"));
+    must(register_node("n2", "n2", "boot"));
+    restore_from_snapshot();
+    if (_i != CREATED_EARLY) put(_i == CREATED_LATE ? STATE_DIRECTORY : "'description':'no data'");
+    reconciler_rebuild(reconciler, state);
+    ck_assert_str_eq(place(), _i == WITHOUT_DATA ? "n1" : "n2");
+    ck_assert((db()->rare->data == NULL) == (_i == WITHOUT_DATA));
+}
+END_TEST
+
+static Brood__Command *manifest(const char *name, const char *count, const char *fields)
+{
+    return apply_manifest(
+        "{'supervisor':'s','children':[{'name':'%s','command':['/bin/db'],%s%s}]}", name, count,
+        fields);
+}
+
+static void ck_refused(Brood__Command *command, const char *words)
+{
+    struct apply_result result = apply(state, command);
+    ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
+    ck_assert_msg(strstr(result.fault.detail, words) != NULL, "%s", result.fault.detail);
+    apply_result_clear(&result);
+}
+
+static const char *const counts[] = {"", "'count':1,", "'count':'per_node',"};
+
+START_TEST(a_count_that_would_rename_it_is_refused)
+{
+    const char *from = counts[_i / 3], *to = counts[_i % 3];
+    add_node("n1", "a");
+    must(manifest("db", from, STATE_DIRECTORY));
+    round_at(0);
+    if (from == to) must(manifest("db", to, STATE_DIRECTORY ",'env':{'V':'2'}"));
+    else ck_refused(manifest("db", to, STATE_DIRECTORY), "'node == n1'");
+}
+END_TEST
+
+START_TEST(a_rollback_that_would_rename_it_is_refused)
+{
+    add_node("n1", "a");
+    must(manifest("db", "", STATE_DIRECTORY));
+    uint64_t first = state_revision(state);
+    must(REQUEST(REMOVE));
+    must(manifest("db", "'count':1,", STATE_DIRECTORY));
+    round_at(0);
+    ck_refused(deployment_request(first, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE), "'count'");
+}
+END_TEST
+
+START_TEST(the_plan_warns_of_a_new_name_for_its_state_directory)
+{
+    must(manifest("db", "", _i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY "," BOUND(false)));
+    Brood__Command *rename = manifest("store", "", STATE_DIRECTORY);
+    MESSAGE_SET(rename->apply_manifest, prune, true);
+    struct apply_result result = apply(state, rename);
+    const Brood__PlanStep *step = result.plan->pdata[0];
+    ck_assert_uint_eq(step->n_warnings, _i == 0);
+    if (_i == 0) ck_assert_ptr_nonnull(strstr(step->warnings[0], "remove 'db' first"));
+    apply_result_clear(&result);
+}
+END_TEST
+
+#define FOLLOWER                                                                                   \
+    "{'name':'db','command':['/bin/db'],'placement':{'same_node_as':'web'}," STATE_DIRECTORY "}"
+#define TARGET "{'name':'web','command':['/bin/web']}"
+#define ORDERED(children)                                                                          \
+    apply_manifest("{'supervisor':'s','strategy':'rest_for_one','children':[" children "]}")
+
+START_TEST(a_follower_is_not_bound_before_its_target_has_a_node)
+{
+    add_node("n1", "a"), add_node("n2", "b");
+    ck_refused(ORDERED(FOLLOWER "," TARGET), "list it after 'web'");
+    must(ORDERED(FOLLOWER));
+    must(ORDERED(TARGET));
+    ck_assert_str_eq(place(), "nowhere");
+    ck_assert_ptr_nonnull(strstr(db()->reason, "it follows 'web'"));
 }
 END_TEST
 
@@ -522,5 +618,10 @@ TCase *data_tests(void)
     tcase_add_test(tests, marks_reach_the_next_epoch_until_it_is_rebound);
     tcase_add_loop_test(tests, an_event_says_what_an_unbound_child_leaves_behind, 0, 3);
     tcase_add_test(tests, a_recovery_learns_of_a_rebind_that_the_copy_has_missed);
+    tcase_add_loop_test(tests, a_recovery_learns_where_a_child_ran_that_the_copy_lacks, 0, 3);
+    tcase_add_loop_test(tests, a_count_that_would_rename_it_is_refused, 0, 9);
+    tcase_add_test(tests, a_rollback_that_would_rename_it_is_refused);
+    tcase_add_loop_test(tests, the_plan_warns_of_a_new_name_for_its_state_directory, 0, 2);
+    tcase_add_test(tests, a_follower_is_not_bound_before_its_target_has_a_node);
     return tests;
 }

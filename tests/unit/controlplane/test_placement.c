@@ -514,8 +514,12 @@ END_TEST
 START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside)
 {
     boot("n1", 4, "boot");
-    deploy(apply_manifest("{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY(
+    deploy(apply_manifest("{'supervisor':'ha','children':[" ENTRY(
         "db", BOUND(",'same_node_as':'web'")) "," ENTRY("web", BOUND("")) "]}"));
+    /* A manifest that has the strategy and both children would be refused. */
+    deploy(apply_manifest(
+        "{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY("web", BOUND("")) "]}"));
+    ck_assert(child("db")->ordered && child("db")->place < child("web")->place);
     must(node_change("n1", NODE(SET_ASIDE)));
     deploy(report_spent(state, "web"));
     round_at(NOW_MS + 60000); /* after the back-off */
