@@ -337,7 +337,7 @@ bool list_open(struct list *list, struct request *request)
                                 "query parameter 'cursor' must be a next_cursor of this list");
     }
     list_init(list, request);
-    list->limit = limit;
+    list->limit = (size_t)limit;
     list->after = after;
     return true;
 }

@@ -99,7 +99,7 @@ static size_t part_of(const struct log_file *file, uint64_t max_bytes, const cha
 {
     uint64_t room = file->size < max_bytes ? max_bytes - file->size : 1;
     if (size <= room) return size;
-    const char *newline = memchr(text + room - 1, '\n', size - room + 1);
+    const char *newline = memchr(text + room - 1, '\n', size - (size_t)room + 1);
     return newline != NULL ? (size_t)(newline - text) + 1 : size;
 }
 

@@ -11,7 +11,7 @@
 #define READY_BYTES (256u * 1024)     /* of read-ahead */
 #define LINE_BYTES (64u * 1024)       /* a longer line is shown before it has ended */
 #define LOOK_BACK_BYTES (256u * 1024) /* for the first piece of a line */
-#define FOREIGN_BYTES (1024u * 1024)  /* without a newline: this is no file of ours */
+#define FOREIGN_BYTES (1024L * 1024)  /* without a newline: this is no file of ours */
 
 enum { NO_STREAM = -1 };
 
@@ -362,7 +362,7 @@ static bool read_block(struct log_reader *reader)
     int fd = g_array_index(reader->files, int, 0);
     bool is_last = !reader->options.follow && reader->files->len == 1;
     uint64_t left = is_last ? reader->end - MIN(reader->end, reader->offset) : BLOCK_BYTES;
-    gsize before = reader->block->len, wanted = MIN(left, BLOCK_BYTES);
+    gsize before = reader->block->len, wanted = (gsize)MIN(left, BLOCK_BYTES);
     if (wanted == 0) return false;
     g_string_set_size(reader->block, before + wanted);
     ssize_t size = pread(fd, reader->block->str + before, wanted, (off_t)reader->offset);

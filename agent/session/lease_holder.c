@@ -27,7 +27,7 @@ Brood__LeaseNote *lease_note_unpack(const struct warden_lease *message)
     struct fault fault;
     if (message->note_size > sizeof message->note) return NULL;
     message_autofree Brood__LeaseNote *note =
-        brood__lease_note__unpack(NULL, message->note_size, message->note);
+        brood__lease_note__unpack(NULL, (size_t)message->note_size, message->note);
     if (note == NULL || note->terms == NULL || !lease_terms_check(note->terms, "", &fault))
         return NULL;
     return g_steal_pointer(&note);

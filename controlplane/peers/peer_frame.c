@@ -34,9 +34,9 @@ static void begin_payload(struct peer_frame *frame)
 
 static bool check_preamble(struct peer_frame *frame)
 {
-    uint64_t size = little_endian_get(frame->bytes + 8, 8);
     frame->type = little_endian_get(frame->bytes, 8);
-    frame->header = size;
+    frame->header = little_endian_get(frame->bytes + 8, 8);
+    size_t size = (size_t)MIN(frame->header, SIZE_MAX);
     switch (frame->type) {
     case APPEND:
         next_part(frame, PEER_FRAME_COUNT, COUNT_SIZE);
@@ -137,7 +137,7 @@ bool peer_frame_check(struct peer_frame *frame, const uint8_t *bytes, size_t siz
 {
     while (size > 0 && frame->part != PEER_FRAME_BROKEN) {
         if (frame->part == PEER_FRAME_PAYLOAD) {
-            uint64_t consumed = MIN(frame->payload, size);
+            size_t consumed = (size_t)MIN(frame->payload, size);
             frame->payload -= consumed;
             bytes += consumed;
             size -= consumed;

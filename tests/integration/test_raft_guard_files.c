@@ -94,7 +94,7 @@ static void write_odd_lengths(void)
     for (uint64_t number = 1; number <= 3; number++)
         write_and_tell(number, 16);
     for (uint64_t number = 4; number <= 8; number++)
-        write_and_tell(number, 8 + number);
+        write_and_tell(number, 8 + (size_t)number);
 }
 
 START_TEST(what_is_acknowledged_is_there_after_a_restart_whatever_its_length)

@@ -362,7 +362,7 @@ void rig_renew(struct rig *rig, uint64_t end_ms, uint64_t lease_ms, const char *
                                  .end_ms = end_ms,
                                  .lease_ms = lease_ms,
                                  .note_size = strlen(note)};
-    memcpy(lease.note, note, lease.note_size);
+    memcpy(lease.note, note, (size_t)lease.note_size);
     /* As the agent does: when the warden has read the second, it has acted on the first. */
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(send(rig->lease_socket, &lease, sizeof lease, MSG_NOSIGNAL), sizeof lease);

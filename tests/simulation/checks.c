@@ -321,7 +321,8 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
 {
     struct entry_header header;
     if (!entry_read_header(bytes, size, &header) || result->fault.code != FAULT_NONE) return;
-    Brood__Command *command = brood__command__unpack(NULL, header.size, bytes + ENTRY_HEADER_SIZE);
+    Brood__Command *command =
+        brood__command__unpack(NULL, (size_t)header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
     rollout_checks_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);

@@ -34,7 +34,7 @@ static const char *parse_chunk(const char *page, size_t *size)
 {
     const char *line_end = strchr(page, '\n');
     if (line_end == NULL) return "";
-    *size = MIN(strlen(line_end + 1), g_ascii_strtoull(page, NULL, 16));
+    *size = (size_t)MIN(strlen(line_end + 1), g_ascii_strtoull(page, NULL, 16));
     return line_end + 1;
 }
 

@@ -73,7 +73,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "%s: %s\n", argv[1], error->message);
         return 2;
     }
-    result = check_all(history, sets_max);
+    result = check_all(history, (size_t)sets_max);
     history_free(history);
     return result;
 }

@@ -70,7 +70,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     } else if (is_since_boot(clock) && clocks.rate != 1.0) {
         long long passed = now->tv_sec * NS + now->tv_nsec - clocks.begun_ns[clock];
         long long shown = clocks.begun_ns[clock] + (long long)((double)passed * clocks.rate);
-        *now = (struct timespec){shown / NS, shown % NS};
+        *now = (struct timespec){(time_t)(shown / NS), (long)(shown % NS)};
     }
     return 0;
 }

@@ -293,7 +293,7 @@ ssize_t pwrite(int file, const void *bytes, size_t size, off_t offset)
 
 ssize_t pwrite64(int file, const void *bytes, size_t size, off64_t offset)
 {
-    return failing_pwrite(file, bytes, size, offset);
+    return failing_pwrite(file, bytes, size, (off_t)offset);
 }
 
 int posix_fallocate(int file, off_t offset, off_t size)

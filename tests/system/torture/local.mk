@@ -2,7 +2,8 @@
 noinst_PROGRAMS += tests/system/torture/failing_disk.so
 tests_system_torture_failing_disk_so_SOURCES = tests/system/torture/failing_disk.c
 # Preloaded into a program that has its sanitizers already.
-tests_system_torture_failing_disk_so_CFLAGS = -std=gnu11 $(WARNING_FLAGS) -fPIC
+# It replaces functions by their names, which large-file support would change on a 32-bit system.
+tests_system_torture_failing_disk_so_CFLAGS = -std=gnu11 $(WARNING_FLAGS) -fPIC -U_FILE_OFFSET_BITS
 tests_system_torture_failing_disk_so_LDFLAGS = -shared
 EXTRA_DIST += tests/system/torture/run
 
