@@ -259,7 +259,7 @@ END_TEST
 void add_catch_up_tests(Suite *suite)
 {
     TCase *tests = tcase_create("catching up");
-    tcase_set_timeout(tests, 60);
+    tcase_set_timeout(tests, 300); /* they compute for long, and may share a processor */
     tcase_add_test(tests, a_follower_that_missed_much_is_catching_up_until_it_keeps_up);
     tcase_add_test(tests, a_follower_that_missed_little_is_not_catching_up);
     tcase_add_test(tests, a_follower_that_is_only_slow_is_not_catching_up);

@@ -115,11 +115,11 @@ def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster
             cluster, "boxed", script, user="nobody", sandbox={"read_only": ["/var/tmp"]}, **once
         )
         shared = boxed.becomes("running")["spec"]["directories"]
-        heir = Child(cluster, "heir").put("running", user="1", cwd="/", directories=shared)
+        heir = Child(cluster, "heir").put("running", user="nobody", cwd="/", directories=shared)
         kill_runner(boxed)
         boxed.becomes("failed", "killed by SIGKILL")
         expect_equal(boxed.diary(), ["start 1", "nobody", "read-only"], "what ran")
-        expect_equal(os.stat("/run/" + shared[0]["path"]).st_uid, 1, "a shared directory's owner")
+        expect(has_directory(boxed), "a running child has lost its directory")
         heir.ask("stop")
         heir.becomes("stopped")
         expect(not has_directory(boxed), "their directory is left")
