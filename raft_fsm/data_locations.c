@@ -282,12 +282,14 @@ static void retain_stray(struct state *state, const struct node_record *node,
                          const Brood__LiveChild *live)
 {
     GList *link = g_hash_table_lookup(state->retained->by_name, live->name);
-    const Brood__SnapshotDataLocation *old = link != NULL ? link->data : NULL;
-    if (old != NULL && !is_superseded(old->location, node, live->epoch)) return;
+    if (link != NULL) {
+        const Brood__SnapshotDataLocation *old = link->data;
+        if (!is_superseded(old->location, node, live->epoch)) return;
+        message_free(take_retained(state->retained, link));
+    }
     Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
     entry->name = g_strdup(live->name);
     entry->location = location_new(node, MIN(live->epoch, state->revision), true);
-    if (link != NULL) message_free(take_retained(state->retained, link));
     add_retained(state->retained, entry);
 }
 

@@ -46,7 +46,9 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
                                int32_t count, const char *field, struct fault *fault)
 {
     struct workload old;
-    if (!state_workload(state, name, &old) || !old.newest.spec->bound) return true;
+    if (!state_workload(state, name, &old)) return true;
+    g_assert(old.newest.spec != NULL);
+    if (!old.newest.spec->bound) return true;
     if (is_service == (old.service != NULL) &&
         (!is_service || (count == COUNT_PER_NODE) == (old.service->count == COUNT_PER_NODE)))
         return true;
