@@ -4,8 +4,8 @@ from guest_cluster import SLEEP
 from harness import expect, expect_equal, remark, scenario
 
 ONCE = ["--restart", "temporary"]
-# Waits for /run/go, so that it does not slow down the start of the others.
-BUSY = ["--", "sh", "-c", "until [ -e /run/go ]; do sleep 1; done; while :; do :; done"]
+# Waits for SIGCONT, so that it does not slow down the start of the others.
+BUSY = ["--", "sh", "-c", "kill -STOP $$; while :; do :; done"]
 
 
 def python(program):
@@ -26,7 +26,10 @@ def cpu_shares(cluster, children):
     """Lets BUSY children compete, and returns the fraction of their CPU time that each one got."""
     stats = " ".join(f"/proc/{child['pid']}/stat" for child in children)
     sample = f'awk \'{{ printf "%d ", $14 + $15 }} END {{ print "" }}\' {stats}'
-    output = cluster.guest.run(f"touch /run/go; sleep 3; {sample}; sleep 10; {sample}")
+    pids = " ".join(str(child["pid"]) for child in children)
+    states = f"cut -d ' ' -f 3 {stats} | sort -u"
+    cluster.wait("all are waiting", lambda: cluster.guest.run(states) == "T")
+    output = cluster.guest.run(f"kill -CONT {pids}; sleep 3; {sample}; sleep 10; {sample}")
     before, after = (map(int, line.split()) for line in output.splitlines())
     ticks = [end - start for start, end in zip(before, after)]
     remark(", ".join(f"{child['name']}: {used} ticks" for child, used in zip(children, ticks)))
