@@ -24,6 +24,7 @@ model_libmodel_a_SOURCES = \
 	model/manifest/manifest.c model/manifest/manifest.h \
 	model/manifest/manifest_rollout.c model/manifest/manifest_rollout.h \
 	model/manifest/replica.c model/manifest/replica.h \
+	model/schedule/cron.h \
 	model/spec/artifact.c model/spec/artifact.h \
 	model/spec/attributes.c model/spec/attributes.h \
 	model/spec/constraint.c model/spec/constraint.h \
