@@ -18,7 +18,7 @@ base_libbase_a_SOURCES = \
 	base/origin.c base/origin.h \
 	base/random.c base/random.h \
 	base/shared_string.c base/shared_string.h \
-	base/time_zone.h \
+	base/time_zone.c base/time_zone.h \
 	base/utc.h \
 	base/files/descriptor_table.h \
 	base/files/disk_room.h \

@@ -24,7 +24,8 @@ model_libmodel_a_SOURCES = \
 	model/manifest/manifest.c model/manifest/manifest.h \
 	model/manifest/manifest_rollout.c model/manifest/manifest_rollout.h \
 	model/manifest/replica.c model/manifest/replica.h \
-	model/schedule/cron.h \
+	model/schedule/cron.c model/schedule/cron.h \
+	model/schedule/cron_next.c \
 	model/spec/artifact.c model/spec/artifact.h \
 	model/spec/attributes.c model/spec/attributes.h \
 	model/spec/constraint.c model/spec/constraint.h \

@@ -18,13 +18,16 @@ enum cron_field { CRON_MINUTE, CRON_HOUR, CRON_DAY, CRON_MONTH, CRON_WEEKDAY, CR
 /* A parsed expression. A plain value that owns nothing. */
 struct cron {
     uint64_t values[CRON_FIELDS]; /* bit N is set if the field matches N; Sunday is bit 0 */
-    bool follows_real_time;       /* the hour field begins with `*`; see cron_next_ms */
+    bool follows_real_time;       /* the hour is `*`, with or without a step; see cron_next_ms */
 };
 
-/* Parses `text`. On failure, returns false with a FAULT_INVALID for `field` (a JSON Pointer), whose
- * detail offers an unambiguous form where there is one. `fault` may be NULL. The result depends on
- * the text alone, so the state machine may call this. */
-bool cron_parse(const char *text, struct cron *cron, const char *field, struct fault *fault);
+/* Parses `text`. On failure, returns false with a FAULT_INVALID for the JSON Pointer `pointer`,
+ * whose detail offers an unambiguous form where there is one. `fault` may be NULL. The result
+ * depends on the text alone, so the state machine may call this. */
+bool cron_parse(const char *text, struct cron *cron, const char *pointer, struct fault *fault);
+
+/* Returns an expression for `cron`, in numbers. The caller frees it with g_free. */
+char *cron_format(const struct cron *cron);
 
 /* Returns the first due time that is later than `after_ms`, or 0 if there is none before the year
  * 10000. Both are milliseconds since the Unix epoch. The due times of an expression are a fixed
@@ -33,8 +36,8 @@ bool cron_parse(const char *text, struct cron *cron, const char *field, struct f
  *    first occurrence if the clock repeats it;
  *  - an expression that follows real time is due whenever the clock shows a matching time: twice in
  *    a repeated hour, and not at all in a skipped one.
- * `zone` is borrowed; time_zone_load in base/time_zone.h provides one. Time zone data may differ
- * between servers, so the state machine must not call this. */
+ * `cron` must come from cron_parse. `zone` is borrowed; time_zone_load in base/time_zone.h provides
+ * one. Time zone data may differ between servers, so the state machine must not call this. */
 uint64_t cron_next_ms(const struct cron *cron, GTimeZone *zone, uint64_t after_ms);
 
 #endif

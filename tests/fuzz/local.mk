@@ -24,6 +24,12 @@ tests_fuzz_fuzz_variables_SOURCES = tests/fuzz/fuzz_variables.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_variables_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_variables_DEPENDENCIES = model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_cron
+tests_fuzz_fuzz_cron_SOURCES = tests/fuzz/fuzz_cron.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_cron_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_cron_LDADD = $(MODEL_LIBS)
+tests_fuzz_fuzz_cron_DEPENDENCIES = model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_delta
 tests_fuzz_fuzz_delta_SOURCES = tests/fuzz/fuzz_delta.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_delta_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000

@@ -5,7 +5,7 @@ tests_unit_model_test_model_SOURCES = tests/unit/model/test_model.c tests/unit/m
 	tests/unit/model/test_fault.c tests/unit/model/test_json_parse.c tests/unit/model/test_json_decode.c \
 	tests/unit/model/test_json_encode.c tests/unit/model/test_json_random.c tests/unit/model/random_message.c \
 	tests/unit/model/test_spec.c tests/unit/model/test_spec_form.c tests/unit/model/test_manifest.c \
-	tests/unit/model/test_spec_daemon.c \
+	tests/unit/model/test_spec_daemon.c tests/unit/model/test_cron.c \
 	tests/unit/model/test_constraint.c tests/unit/model/test_secrets.c tests/unit/model/test_signals.c tests/unit/model/test_message_check.c \
 	tests/unit/model/test_arena.c tests/unit/model/test_json_text.c tests/unit/model/test_json_tree.c \
 	tests/unit/model/test_lease_terms.c tests/lib/terms.c tests/lib/terms.h

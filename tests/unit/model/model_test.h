@@ -39,6 +39,7 @@ Suite *spec_daemon_suite(void);
 Suite *spec_form_suite(void);
 Suite *manifest_suite(void);
 Suite *constraint_suite(void);
+Suite *cron_suite(void);
 Suite *signals_suite(void);
 Suite *secrets_suite(void);
 Suite *message_check_suite(void);
