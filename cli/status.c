@@ -18,6 +18,7 @@ const char *const status_child_filters[] = {"state=failed",
                                             "state=pending",
                                             "state=starting",
                                             "state=stopping",
+                                            "failed_run",
                                             "state=running&fetch_failed",
                                             NULL};
 
@@ -199,11 +200,12 @@ static bool has_problem(const cJSON *child, const cJSON *nodes, int64_t now_ms)
     return events != NULL && now_ms - starting_since_ms(events) > STARTING_MAX_MS;
 }
 
-/* A temporary child is never restarted, so its failure is a result, not a problem. */
+/* The failure of a job, or of one of its attempts, is a result, not a problem of the cluster. */
 static bool is_failed_job(const cJSON *child)
 {
     const cJSON *spec = json_member(child, "spec");
-    return json_is(child, "state", "failed") && json_is(spec, "restart", "temporary");
+    return is_in(json_string(child, "state"), "failed", "backoff") &&
+           json_is(spec, "restart", "temporary");
 }
 
 static void judge_failed_jobs(cJSON *status, const cJSON *children)
@@ -212,13 +214,15 @@ static void judge_failed_jobs(cJSON *status, const cJSON *children)
     int count = 0;
     cJSON_ArrayForEach(child, children)
     {
-        if (!is_failed_job(child)) continue;
+        if (!cJSON_IsObject(json_member(child, "failed_run"))) continue;
         if (count++ == 0) first = child;
     }
     if (first == NULL) return;
     const char *name = name_of(first);
-    add_note(status, "jobs that have failed: %d; %s: %s (brood logs %s)", count, name,
-             reason_of(first), name);
+    const cJSON *run = json_member(first, "failed_run");
+    add_note(status,
+             "jobs that have failed: %d; %s: %s (brood logs %s --run %.0f; brood dismiss %s)",
+             count, name, reason_of(run), name, json_number(run, "number"), name);
 }
 
 static void judge_child(cJSON *status, const cJSON *child, const struct status_known *known)

@@ -512,7 +512,7 @@ paths:
       operationId: putChild
       tags: ["children"]
       summary: "Create or change a child"
-      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, continues its generation numbers, and starts when the old process has ended. `?dry_run` shows what would happen."
+      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. A job finishes its run first. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, continues its generation numbers, and starts when the old process has ended. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -645,6 +645,10 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
+        - name: failed_run
+          in: query
+          description: "Only jobs that have a `failed_run`"
+          schema: {"type": "boolean"}
         - name: fetch_failed
           in: query
           description: "Only children whose former generation runs on because the new artifacts cannot be fetched"
@@ -906,6 +910,94 @@ paths:
         "409":
           description: "The child is not running, or its spec has no `reload`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/runs:
+    post:
+      operationId: beginRun
+      tags: ["children"]
+      summary: "Store the spec of a job and run it"
+      description: "Like a PUT of the child, but a run begins even if the spec is unchanged, and even if the child was stopped. `run.number` in the response is that run. While a run is in progress the request is refused and changes nothing, unless it has another program and the run has no node or belongs to a transient child. Send an Idempotency-Key, so that a repeated request does not run the job twice."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/If-None-Match"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ChildSpec"}
+            example: {"command": ["/bin/true"], "restart": "temporary", "time_limit_ms": 3600000, "retries": 2}
+      responses:
+        "200":
+          description: "The child. With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Child"}, {"$ref": "#/components/schemas/PlanStep"}]}}}
+        "201":
+          description: "Created"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "`limit`; or `conflict`: a run is in progress, or the name belongs to a service or a replica"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+    get:
+      operationId: listRuns
+      tags: ["children"]
+      summary: "List the runs that a child remembers"
+      description: "Those in progress, the last `keep_runs` that have ended, and the open failure. A permanent child has none."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "run", "in": "query", "description": "Respond with this one alone", "schema": {"type": "integer", "minimum": 1}}
+      responses:
+        "200":
+          description: "Newest first"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/RunList"}, {"$ref": "#/components/schemas/Run"}]}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/dismiss:
+    post:
+      operationId: dismissFailure
+      tags: ["children"]
+      summary: "Acknowledge the failed run of a job"
+      description: "Clears `failed_run`. The run stays in the list of runs."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The child"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/rollback:
@@ -2168,7 +2260,7 @@ paths:
       operationId: drainNode
       tags: ["nodes"]
       summary: "Move a node’s children away"
-      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, which causes a `budget_overridden` event of the node. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
+      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, which causes a `budget_overridden` event of the node. A running job is left to finish; if `force` or the deadline stops it, the node gets a `job_interrupted` event. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2787,7 +2879,7 @@ paths:
       parameters:
         - name: children
           in: query
-          description: "Add the per-child metrics brood_child_up (1 or 0; omitted for stopped children and finished jobs) and brood_child_restarts_total"
+          description: "Add the per-child metrics brood_child_up (1 or 0; omitted for jobs, and for stopped and completed children), brood_job_failed (1 while a job has a `failed_run`) and brood_child_restarts_total"
           schema: {"type": "boolean"}
       responses:
         "200":
@@ -3040,21 +3132,24 @@ components:
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         placement: {"type": "object", "properties": {"same_node_as": {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}, "require": {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "bind_to_data": {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/data.md). null: true if it has a `state` directory"}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
         partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
-        retain_ms: {"type": "integer", "description": "How long the child stays visible after its final exit", "default": 3600000}
+        retain_ms: {"type": "integer", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. Not allowed in a manifest"}
+        time_limit_ms: {"type": "integer", "nullable": true, "description": "Of a temporary child: an attempt that takes longer is stopped, and has failed"}
+        retries: {"type": "integer", "description": "Of a temporary child: further attempts of a run after a failed one, at most 100", "default": 0}
+        keep_runs: {"type": "integer", "description": "How many ended runs are remembered, 1 to 1000", "default": 10}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
         handoff_timeout_ms: {"type": "integer", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "default": 5000}
         limits: {"type": "object", "nullable": true, "description": "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force", "properties": {"memory_bytes": {"type": "integer", "minimum": 1048576, "nullable": true}, "cpu_millis": {"type": "integer", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000, "nullable": true}, "pids": {"type": "integer", "description": "Processes and threads", "minimum": 1, "maximum": 4194304, "nullable": true}, "nofile": {"type": "integer", "minimum": 16, "nullable": true}}}
         logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
     Child:
       type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision"]
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision", "run", "failed_run", "succeeded_at"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
         spec: {"$ref": "#/components/schemas/ChildSpec"}
         generation: {"type": "integer"}
         revision: {"type": "integer", "description": "For a replica: the revision of its service that it has", "nullable": true}
-        running_generation: {"type": "integer", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts"}
+        running_generation: {"type": "integer", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts, or until the job has finished"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         state: {"$ref": "#/components/schemas/ChildState"}
         reason: {"type": "string", "description": "Why it is not running"}
@@ -3075,10 +3170,13 @@ components:
         create_index: {"type": "integer"}
         modify_index: {"type": "integer"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "hook", null]}
+        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
-        move_waits: {"type": "boolean", "description": "The replica is to move once the availability budget of its service allows it"}
+        move_waits: {"type": "boolean", "description": "The replica is to move once the availability budget of its service allows it; or a drain waits for the job"}
+        run: {"nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest run that was not skipped or missed"}
+        failed_run: {"nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest failed run of a job, until a later one succeeds or it is dismissed"}
+        succeeded_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When a run last succeeded"}
         binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "It should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is not heard"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
@@ -3454,7 +3552,7 @@ components:
         index: {"type": "integer", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "service", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden (by a node’s drain), handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node’s drain), run_ended (for a run whose outcome the child’s state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -3608,6 +3706,31 @@ components:
         at: {"type": "string", "nullable": true, "format": "date-time"}
         deployment: {"type": "string", "nullable": true}
         spec: {"$ref": "#/components/schemas/ChildSpec"}
+    Run:
+      type: object
+      required: ["number", "state", "reason", "create_index", "attempts"]
+      properties:
+        number: {"type": "integer", "description": "From 1, for each child"}
+        state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
+        reason: {"type": "string"}
+        due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "null if a request has begun it"}
+        due_count: {"type": "integer", "nullable": true, "description": "Of a skipped or missed run: the number of due times that it stands for"}
+        last_due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "The last of those"}
+        create_index: {"type": "integer"}
+        attempts: {"type": "integer", "description": "How often it was assigned to a node"}
+        generation: {"type": "integer", "nullable": true, "description": "Of the last attempt, like node, epoch and exit"}
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "nullable": true, "description": "Selects its output in the child’s logs"}
+        exit: {"type": "object", "nullable": true, "properties": {"code": {"type": "integer", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
+        failure: {"type": "string", "nullable": true, "description": "The failure class, as that of a child"}
+        started_at: {"type": "string", "nullable": true, "format": "date-time", "description": "Of its first process"}
+        ended_at: {"type": "string", "nullable": true, "format": "date-time"}
+    RunList:
+      type: object
+      required: ["items"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Run"}}
+        next_cursor: {"type": "string", "nullable": true}
     GenerationList:
       type: object
       required: ["items"]

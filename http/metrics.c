@@ -10,6 +10,7 @@
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "raft_fsm/runs.h"
 
 #include <string.h>
 #include <time.h>
@@ -377,16 +378,16 @@ static void append_services(GString *out, struct request *request)
 #define WRITTEN_AT_ONCE 1000
 
 struct child_metrics {
-    GString *up, *restarts; /* a metric's lines must be contiguous */
+    GString *up, *restarts, *failed; /* a metric's lines must be contiguous */
     char *after;
     size_t written;
 };
 
-/* One that was stopped, or has done its work, is neither up nor down. */
+/* A job, and a child that was stopped or has done its work, is neither up nor down. */
 static bool is_wanted(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->removing &&
-           child->state != BROOD__CHILD_STATE__COMPLETED;
+           child->state != BROOD__CHILD_STATE__COMPLETED && !spec_is_job(child->spec);
 }
 
 static bool write_child(const struct child_record *child, void *data)
@@ -399,6 +400,11 @@ static bool write_child(const struct child_record *child, void *data)
                                child->name, supervisor,
                                child->state == BROOD__CHILD_STATE__RUNNING);
     }
+    if (spec_is_job(child->spec)) {
+        g_string_append_printf(metrics->failed,
+                               "brood_job_failed{name=\"%s\",supervisor=\"%s\"} %d\n", child->name,
+                               supervisor, child->rare->failed_run != 0);
+    }
     g_string_append_printf(metrics->restarts,
                            "brood_child_restarts_total{name=\"%s\",supervisor=\"%s\"} %u\n",
                            child->name, supervisor, child_restarts(child));
@@ -410,7 +416,8 @@ static bool write_child(const struct child_record *child, void *data)
 
 static void append_children(GString *out, struct request *request)
 {
-    struct child_metrics metrics = {.up = g_string_new(NULL), .restarts = g_string_new(NULL)};
+    struct child_metrics metrics = {
+        .up = g_string_new(NULL), .restarts = g_string_new(NULL), .failed = g_string_new(NULL)};
 
     do {
         metrics.written = 0;
@@ -422,8 +429,11 @@ static void append_children(GString *out, struct request *request)
         "# HELP brood_child_up 1 while a child that shall run is running, 0 while it is not.\n"
         "# TYPE brood_child_up gauge\n%s"
         "# HELP brood_child_restarts_total Starts of a child after an end that nobody asked for.\n"
-        "# TYPE brood_child_restarts_total counter\n%s",
-        metrics.up->str, metrics.restarts->str);
+        "# TYPE brood_child_restarts_total counter\n%s"
+        "# HELP brood_job_failed 1 from a failed run until one succeeds or it is dismissed.\n"
+        "# TYPE brood_job_failed gauge\n%s",
+        metrics.up->str, metrics.restarts->str, metrics.failed->str);
+    g_string_free(metrics.failed, TRUE);
     g_string_free(metrics.up, TRUE);
     g_string_free(metrics.restarts, TRUE);
     g_free(metrics.after);

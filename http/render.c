@@ -7,6 +7,7 @@
 #include "model/spec/spec.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/memory.h"
+#include "raft_fsm/runs.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -156,6 +157,14 @@ static Brood__Binding *fill_binding(const struct child_record *child, Brood__Bin
     return binding;
 }
 
+static void fill_runs(const struct child_record *child, Brood__Child *message)
+{
+    message->run = (Brood__Run *)child_newest_run(child);
+    message->failed_run = (Brood__Run *)child_run(child, child->rare->failed_run);
+    message->has_succeeded_at = child->rare->succeeded_at_ms != 0;
+    message->succeeded_at = child->rare->succeeded_at_ms;
+}
+
 char *render_child_text(const struct child_record *child, const struct node_record *node,
                         size_t *size)
 {
@@ -218,6 +227,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.move_waits_for = child->rare->move_waits_for;
     if (child->rare->reload_index != 0) message.reload = &reload;
     message.binding = fill_binding(child, &binding);
+    fill_runs(child, &message);
     char *text = json_encode_text(&message.base, size);
     arena_end(&arena);
     return text;

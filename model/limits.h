@@ -40,6 +40,8 @@
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
 #define LIMIT_RESTART_WAIT_MS 300000 /* after a spent restart budget, before the next try */
+#define LIMIT_RETRIES 100            /* of one run of a job */
+#define LIMIT_KEPT_RUNS 1000         /* each change of a child copies them */
 #define LIMIT_TRIED_NODES 3          /* nodes that try a child that cannot be started */
 #define LIMIT_WAIT_MS 600000         /* a blocking query */
 #define LIMIT_EVENTS 8192            /* kept for those who resume */

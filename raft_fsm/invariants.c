@@ -3,12 +3,15 @@
 #include "model/limits.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/state_internal.h"
 #include "raft_fsm/tokens.h"
 #include <string.h>
 
 const char *child_check_invariants(const struct child_record *child)
 {
+    const char *of_runs = runs_check_invariants(child);
+    if (of_runs != NULL) return of_runs;
     if (child->generation == 0) return "a child without a generation";
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
         return "a child that is being removed is wanted to run";

@@ -19,6 +19,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/penalties.c raft_fsm/penalties.h \
 	raft_fsm/placement_warnings.c raft_fsm/placement_warnings.h \
 	raft_fsm/records.c raft_fsm/records.h \
+	raft_fsm/runs.c raft_fsm/runs.h \
 	raft_fsm/state.c raft_fsm/state.h \
 	raft_fsm/state_internal.h \
 	raft_fsm/state_servers.c \

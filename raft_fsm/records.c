@@ -71,7 +71,9 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
     spec->restart = message->restart;
     spec->partition = message->partition;
-    spec->retain_ms = message->retain_ms;
+    spec->retain_ms = message->has_retain_ms ? message->retain_ms : -1;
+    spec->retries = message->retries;
+    spec->keep_runs = message->keep_runs;
     spec->channel = message->channel;
     spec->bound = spec_is_bound(message);
     spec->has_state = spec_has_state_directory(message);

@@ -19,6 +19,14 @@
 const Brood__Run *child_current_run(const struct child_record *child);
 /* The run that begins when the current one has ended; NULL if there is none. */
 const Brood__Run *child_queued_run(const struct child_record *child);
+/* The newest that was not skipped or missed; NULL if there is none. */
+const Brood__Run *child_newest_run(const struct child_record *child);
+/* NULL if it has no such run, or no longer keeps it. */
+const Brood__Run *child_run(const struct child_record *child, uint64_t number);
+
+bool spec_is_job(const struct spec *spec);
+/* Whether a job is at work on its node, so that a new spec or a drain has to wait for it. */
+bool child_is_left_to_finish(const struct child_record *child);
 
 /* Adds a run, and makes the child pending. If a run is in progress, the new one is queued behind
  * it; none may be queued yet. `due_at_ms` is 0 if no schedule has caused it. The child must not be
@@ -32,12 +40,38 @@ struct omission {
     uint64_t count; /* at least 1 */
     const char *reason;
 };
-/* Records them as one run that has ended. */
+/* Records them as one run that has ended; in the newest record, if that has the same state and
+ * reason. */
 void run_omit(struct state *state, struct child_record *next, const struct omission *omission);
 
 /* Stops the current run, which ends as stopped with `reason`: at once if it has no node, otherwise
  * when its processes are gone. A run must be queued, and takes its place then. So to replace a run,
  * call run_begin and then this. */
 void run_replace(struct state *state, struct child_record *next, const char *reason);
+
+/* If the child is being stopped in order to start again, queues the run that it will start as. A
+ * client learns that run from the response to its request. */
+void run_begin_after_stop(struct state *state, struct child_record *next);
+/* The child has a new spec that needs another process. Whoever has requested its current run must
+ * not take the outcome of that process for their own, so it gets a new run. */
+void run_follow_new_program(struct state *state, struct child_record *next);
+
+/* The job is being stopped for a drain, so its attempt fails unless it completes first. */
+void run_interrupt(struct child_record *next);
+bool run_is_interrupted(const struct child_record *child);
+
+/* Takes the start and the exit of the current attempt from an agent's report. */
+void run_note_status(struct child_record *next, const Brood__ChildStatus *status);
+/* The assignment of `old` has ended, and `next` has the state that its restart policy gives it.
+ * Ends the run or schedules a retry, and makes the child pending if another run is to follow.
+ * `status` is NULL if no agent has reported the end. */
+void run_end_attempt(struct state *state, const struct child_record *old, struct child_record *next,
+                     const Brood__ChildStatus *status);
+/* For state_store_child. */
+void runs_follow_child(const struct state *state, struct child_record *next);
+/* Forgets all runs. */
+void runs_clear(struct child_record *next);
+/* The first invariant that the child's runs break, or NULL. */
+const char *runs_check_invariants(const struct child_record *child);
 
 #endif

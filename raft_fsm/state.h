@@ -27,7 +27,8 @@ struct spec {
     uint64_t memory_bytes; /* its limit; 0: none */
     Brood__RestartPolicy restart;
     Brood__PartitionPolicy partition;
-    int64_t retain_ms;
+    int64_t retain_ms; /* -1: for ever */
+    uint32_t retries, keep_runs;
     int64_t handoff_timeout_ms;
     char **blobs; /* that its artifacts name; NULL-terminated, or NULL */
     char **groups;
@@ -68,7 +69,8 @@ struct lineage {
     bool ran_well : 1;       /* see workload.h; never set for a replica */
 };
 
-/* A node is fetching the artifacts of a child's newest generation. Owned by the child's record. */
+/* An older generation runs on while its node fetches the artifacts of the newest, or while a job
+ * finishes its run. Owned by the child's record. */
 struct prefetch {
     struct spec *outgoing; /* of assigned_generation, which runs on */
     uint64_t index;        /* when the fetch was requested */

@@ -4,6 +4,7 @@
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/workload.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/services/services_internal.h"
 
 #include <string.h>
@@ -233,6 +234,7 @@ static void note_departure(struct state *state, const struct child_record *old,
 
 void state_store_child(struct state *state, struct child_record *next, const char *type)
 {
+    runs_follow_child(state, next);
     if (next->node == NULL && !child_wants_to_run(next)) next->memory_bytes = 0;
     const char *fault = child_check_invariants(next);
     const struct child_record *old = state_child(state, next->name);

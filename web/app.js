@@ -153,7 +153,8 @@ async function childAction(kind, name) {
   }
   const participles =
       {start: 'started', stop: 'stopped', restart: 'restarted', reload: 'reloaded', move: 'moved'};
-  const done = `${name} is being ${participles[kind] ?? 'removed'}.`;
+  const done = kind === 'dismiss' ? `The failure of ${name} is dismissed.`
+                                  : `${name} is being ${participles[kind] ?? 'removed'}.`;
   const request = () =>
       (kind === 'remove' ? remove(childPath(name)) : act(`${childPath(name)}/${kind}`, body));
   if (await perform(request, done)) store.touchChild(name);
@@ -166,7 +167,7 @@ async function drain(node) {
         confirm: 'Drain',
         danger: true,
         text: `Its ${count} are stopped here and started on other nodes. ` +
-            'It takes no children until it is undrained.'
+            'Running jobs are left to finish. It takes no children until it is undrained.'
       })))
     return;
   if (await perform(() => act(`${nodePath(node.name)}/drain`), `${node.name} is draining.`))

@@ -5,10 +5,12 @@ import {childPath, request} from './api.js';
 import {eventItem} from './cluster.js';
 import {commandText, describeExit, element, formatAge, formatDuration, formatNumber, serviceAddress, setText, stateElement, tickTimes, timeElement} from './format.js';
 import {LogView} from './logs.js';
+import {describeRun, runList} from './runs.js';
 
 const tabs = [
   {id: 'overview', label: 'Overview'},
   {id: 'logs', label: 'Log'},
+  {id: 'runs', label: 'Runs'},
   {id: 'timeline', label: 'Timeline'},
   {id: 'spec', label: 'Spec'},
 ];
@@ -151,6 +153,7 @@ export class ChildDrawer {
     this.#drawButtons(child);
     if (this.tab === 'overview') this.#drawOverview(child);
     else if (this.tab === 'spec') this.#drawSpec(child);
+    else if (this.tab === 'runs') this.#loadRuns(child);
   }
 
   tick() {
@@ -174,6 +177,7 @@ export class ChildDrawer {
       ended ? null : ['restart', 'Restart'],
       child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
       ended || child.spec.placement?.same_node_as ? null : ['move', 'Move'],
+      child.failed_run ? ['dismiss', 'Dismiss failure'] : null,
       child.spec.service ? null : ['remove', 'Remove'],
     ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
     const key = wanted.map(([kind]) => kind).join();
@@ -222,6 +226,10 @@ export class ChildDrawer {
       child.restart_at && child.state === 'backoff'
           ? ['Starts again', timeElement(child.restart_at, formatAge)]
           : null,
+      child.run ? ['Run', describeRun(child.run)] : null,
+      child.failed_run ? ['Failed run', describeRun(child.failed_run)] : null,
+      child.succeeded_at ? ['Last success', timeElement(child.succeeded_at)] : null,
+      spec.time_limit_ms ? ['Time limit', formatDuration(spec.time_limit_ms)] : null,
       ['Restarts', formatNumber(child.restarts ?? 0)],
       [
         'Last exit',
@@ -279,6 +287,15 @@ export class ChildDrawer {
     if (this.#parts.panel.firstChild?.textContent === text) return;
     this.#parts.panel.replaceChildren(
         element('pre', {class: 'json', tabindex: '0', 'aria-label': 'Spec as JSON'}, text));
+  }
+
+  async #loadRuns(child) {
+    const note = (text) => element('p', {class: 'empty-line'}, text);
+    const content = await request('GET', `${childPath(this.name)}/runs`)
+                        .then(({body}) => body.items.length ? runList(this.name, body.items)
+                                                            : note('It has no runs.'),
+                            (error) => note(error.message));
+    if (this.#drawn === child && this.tab === 'runs') this.#parts.panel.replaceChildren(content);
   }
 
   async #loadTimeline() {
@@ -352,6 +369,7 @@ function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
   const labels = {permanent: 'always', transient: 'unless it ends well', temporary: 'never'};
   const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
+  if (spec.retries) return `${spec.restart} (up to ${spec.retries + 1} attempts for each run)`;
   if (spec.restart === 'temporary') return restarts;
   return `${restarts}; after ${max} times in ${formatDuration(within)} on another node`;
 }

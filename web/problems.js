@@ -194,6 +194,7 @@ const problem_states = {
 };
 
 function hasProblem(child, now) {
+  if (child.state === 'failed' && child.spec.restart === 'temporary') return !!child.failed_run;
   if (child.state === 'stopped') return child.desired === 'running';
   if (child.state === 'starting') return now - Date.parse(child.started_at) > starting_max_ms;
   return child.state in problem_states;
@@ -206,6 +207,7 @@ function childProblems(children, nodes, now) {
   const found = [];
   for (const child of children.values()) {
     if (child.binding?.waits) found.push(dataProblem(child, nodes));
+    if (child.failed_run && child.state !== 'failed') found.push(runProblem(child));
     if (child.binding?.waits || !hasProblem(child, now)) continue;
     // The node's own line covers these.
     if ((child.state === 'unknown' || child.state === 'lost') && away.has(child.node)) continue;
@@ -223,6 +225,12 @@ function childProblems(children, nodes, now) {
         reason, childAction(child, drained), more));
   }
   return found;
+}
+
+// The job has gone on to another run, which has not succeeded yet.
+function runProblem({name, failed_run: run}) {
+  return problem(`child/${name}/run`, 'warn', 61, name, `Run ${run.number} of ${name} has failed`,
+      run.reason, {kind: 'open', child: name, label: 'Open'});
 }
 
 // Never grouped: each reason has the command for that child.

@@ -1,16 +1,18 @@
 /* logs: what a child wrote, and writes. */
 #include "cli/command.h"
+#include "cli/wait/job.h"
 #include "cli/wait/log_follower.h"
 #include "cli/wait/service_logs.h"
 #include <stdio.h>
 
 #define ANY_EPOCH UINT64_MAX
+#define ANY_RUN UINT64_MAX
 
 static struct {
     bool follow, timestamps, previous;
-    uint64_t tail, epoch;
+    uint64_t tail, epoch, run;
     char *stream;
-} options = {.tail = 100, .epoch = ANY_EPOCH};
+} options = {.tail = 100, .epoch = ANY_EPOCH, .run = ANY_RUN};
 
 static const struct cli_option logs_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow),
@@ -21,6 +23,7 @@ static const struct cli_option logs_options[] = {
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
      "Show only this epoch, from the node where it ran"},
+    {"run", 0, OPTION_NUMBER(&options.run, "N"), "Show only the last attempt of this run of a job"},
     {"previous", 'p', OPTION_FLAG(&options.previous),
      "Show the epoch before the latest, such as a release that was rolled back"},
     {0},
@@ -119,7 +122,6 @@ static int find_previous_epoch(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/events");
     g_auto(api_response) response = {0};
-    if (options.epoch != ANY_EPOCH) return command_fail(EXIT_USAGE, "give --previous or --epoch");
     if (!api_get(api, path, &response)) return api_fail(&response);
     const cJSON *event = find_earlier_run(json_member(response.json, "items"), "epoch");
     if (event == NULL)
@@ -129,13 +131,26 @@ static int find_previous_epoch(struct api *api, const char *name)
     return EXIT_DONE;
 }
 
+/* Turns --run into --epoch. */
+static int find_run_epoch(struct api *api, const char *name)
+{
+    g_auto(api_response) run = {0};
+    if (!job_get_run(api, name, options.run, &run)) return api_fail(&run);
+    options.epoch = (uint64_t)json_number(run.json, "epoch");
+    if (options.epoch != 0) return EXIT_DONE;
+    return command_fail(EXIT_NOT_FOUND, "run %" G_GUINT64_FORMAT " of '%s' has no output: it is %s",
+                        options.run, name, json_string_or_empty(run.json, "state"));
+}
+
 static int print_child(struct api *api, const struct resource *child, const char *query)
 {
     g_autofree char *logs = resource_path(child, "/logs");
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "%s?%s&tail=%" G_GUINT64_FORMAT, logs, query, options.tail);
     if (options.follow) g_string_append(path, "&until_end");
-    int exit_code = options.previous ? find_previous_epoch(api, child->name) : EXIT_DONE;
+    int exit_code = options.previous         ? find_previous_epoch(api, child->name)
+                    : options.run != ANY_RUN ? find_run_epoch(api, child->name)
+                                             : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.epoch != ANY_EPOCH)
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, options.epoch);
@@ -145,11 +160,12 @@ static int print_child(struct api *api, const struct resource *child, const char
 
 static int print_service(struct api *api, const struct resource *service, const char *query)
 {
-    if (options.previous || options.epoch != ANY_EPOCH) {
-        return command_fail(EXIT_USAGE,
-                            "--previous and --epoch need the name of one replica; see brood ps "
-                            "--service %s",
-                            service->name);
+    if (options.previous || options.epoch != ANY_EPOCH || options.run != ANY_RUN) {
+        return command_fail(
+            EXIT_USAGE,
+            "--previous, --epoch and --run need the name of one replica; see brood ps "
+            "--service %s",
+            service->name);
     }
     return options.follow ? service_logs_follow(api, service, query, options.tail)
                           : service_logs_print(api, service, query, options.tail);
@@ -159,6 +175,8 @@ static int run_logs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_JSON)
         return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
+    if (options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN) > 1)
+        return command_fail(EXIT_USAGE, "give only one of --previous, --epoch and --run");
     /* Output can be read while the cluster has no leader. */
     resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};
     int exit_code = resource_resolve(call->api, &resource);

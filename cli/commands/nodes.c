@@ -1,5 +1,5 @@
-/* nodes, nodes set, nodes rm, nodes confirm-dead, drain, undrain, rebalance: list the nodes;
- * change, remove or empty one; spread the children evenly. */
+/* nodes, nodes set, nodes rm, nodes confirm-dead, cordon, uncordon, drain, undrain, rebalance: list
+ * the nodes; change, remove or empty one; spread the children evenly. */
 #include "base/message.h"
 #include "base/size_text.h"
 #include "cli/command.h"
@@ -14,7 +14,7 @@
 #define NO_WEIGHT G_MININT
 
 static struct {
-    bool wait, no_wait, dry_run, eligible, force;
+    bool wait, no_wait, dry_run, force;
     int64_t timeout_ms; /* -1: not given */
     char **labels, *policy, *reason;
     int weight;
@@ -73,9 +73,9 @@ const struct command nodes_command = {
 
 static const struct cli_option drain_options[] = {
     {"deadline", 0, OPTION_DURATION(&options.deadline_ms),
-     "Empty the node within this time, regardless of availability budgets and stop timeouts"},
+     "Empty the node within this time, regardless of jobs, availability budgets and stop timeouts"},
     {"force", 0, OPTION_FLAG(&options.force),
-     "Stop all replicas at once, regardless of availability budgets"},
+     "Stop all jobs and replicas at once, regardless of availability budgets"},
     {"wait", 'w', OPTION_FLAG(&options.wait), "Wait until the node is empty (default)"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
@@ -119,6 +119,7 @@ static int name_unplaced(struct api *api, const cJSON *moved)
     {
         const char *name = name_of(child);
         g_auto(api_response) response = {0};
+        if (json_is(json_member(child, "spec"), "restart", "temporary")) continue; /* not moved */
         /* Those that are starting elsewhere are not waited for. */
         if (wait_child(api, name, &wait, &response)) continue;
         if (response.exit_code == EXIT_NOT_PLACED ||
@@ -145,12 +146,16 @@ static int run_drain(const struct invocation *call)
     if (!pages_get(api, there, 0, 0, &children)) return api_fail(&children);
     if (!api_send(api, &request, &response)) return api_fail(&response);
     name_bound(pages_items(&children), name);
+    bool has_interrupted = false;
     if (options.no_wait) drain_print_overrides(api, name, &children.index);
-    else if (!drain_wait(api, name, children.index, options.timeout_ms, &response))
+    else if (!drain_wait(api, name, children.index, options.timeout_ms, &has_interrupted,
+                         &response))
         return api_fail(&response);
     print_node(name, &response);
     fflush(stdout);
-    return options.no_wait ? EXIT_DONE : name_unplaced(api, pages_items(&children));
+    int exit_code = options.no_wait ? EXIT_DONE : name_unplaced(api, pages_items(&children));
+    return has_interrupted ? command_fail(EXIT_FAILED, "the drain has stopped a running job")
+                           : exit_code;
 }
 
 const struct command drain_command = {
@@ -161,8 +166,9 @@ const struct command drain_command = {
         "Moves all children off a node and places none there until 'brood undrain'.\n"
         "The replicas of a service move only as fast as its availability budget allows.\n"
         "A child that is bound to its data is stopped, and starts again after 'brood undrain'.\n"
-        "Exits with 5 if a child fits on no other node, and with 4 if a replica waits\n"
-        "for a peer that has failed. The drain stays in force in both cases.",
+        "A running job is left to finish, until the deadline.\n"
+        "Exits with 1 if it has stopped a job, with 5 if a child fits on no other node, and\n"
+        "with 4 if a replica waits for a peer that has failed. The drain stays in force.",
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,
@@ -258,8 +264,6 @@ static const struct cli_option set_options[] = {
      "A label (repeatable); together they replace all that it has"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
      "Its share of children, relative to other nodes"},
-    {"eligible", 0, OPTION_FLAG(&options.eligible),
-     "Place children on it again, even if it was set aside"},
     {0},
 };
 
@@ -272,7 +276,6 @@ static char *patch_of_options(void)
         cJSON_AddStringToObject(labels, pair[0], pair[1]);
     }
     if (options.weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", options.weight);
-    if (options.eligible) cJSON_AddTrueToObject(patch, "eligible");
     char *text = cJSON_PrintUnformatted(patch);
     cJSON_Delete(patch);
     return text;
@@ -280,8 +283,8 @@ static char *patch_of_options(void)
 
 static int run_nodes_set(const struct invocation *call)
 {
-    if (options.labels == NULL && options.weight == NO_WEIGHT && !options.eligible)
-        return command_fail(EXIT_USAGE, "give --label, --weight or --eligible");
+    if (options.labels == NULL && options.weight == NO_WEIGHT)
+        return command_fail(EXIT_USAGE, "give --label or --weight");
     for (char **label = options.labels; label != NULL && *label != NULL; label++)
         if (strchr(*label, '=') == NULL)
             return command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
@@ -297,14 +300,60 @@ static int run_nodes_set(const struct invocation *call)
 
 const struct command nodes_set_command = {
     .name = "nodes set",
-    .summary = "Change the labels, weight or eligibility of a node",
-    .usage = "NODE [--label KEY=VALUE]... [--weight N] [--eligible]",
-    .description = "Changes the labels or the weight of a node, or takes back a node that was set\n"
-                   "aside. In a cluster with tokens, the agent's own labels and weight count only\n"
-                   "when the node first registers.",
+    .summary = "Change the labels or the weight of a node",
+    .usage = "NODE [--label KEY=VALUE]... [--weight N]",
+    .description =
+        "Changes the labels or the weight of a node. In a cluster with tokens, the agent's\n"
+        "own labels and weight count only when the node first registers.",
     .arguments = {1, 1},
     .options = {set_options},
     .run = run_nodes_set,
+};
+
+/* ------------------------------------------------------------------ cordon, uncordon */
+
+static int set_eligible(const struct invocation *call, bool eligible)
+{
+    const char *name = call->arguments[0];
+    g_autofree char *path = api_path("/v1/nodes/", name, "");
+    struct api_request request = {.method = "PATCH",
+                                  .path = path,
+                                  .body =
+                                      eligible ? "{\"eligible\":true}" : "{\"eligible\":false}"};
+    g_auto(api_response) response = {0};
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
+    else printf("%s: %s\n", name, eligible ? "uncordoned" : "cordoned");
+    return EXIT_DONE;
+}
+
+static int run_cordon(const struct invocation *call)
+{
+    return set_eligible(call, false);
+}
+
+const struct command cordon_command = {
+    .name = "cordon",
+    .summary = "Place no more children on a node",
+    .usage = "NODE",
+    .description = "Makes a node ineligible until 'brood uncordon'. What runs there keeps running.",
+    .arguments = {1, 1},
+    .run = run_cordon,
+};
+
+static int run_uncordon(const struct invocation *call)
+{
+    return set_eligible(call, true);
+}
+
+const struct command uncordon_command = {
+    .name = "uncordon",
+    .summary = "Place children on a node again",
+    .usage = "NODE",
+    .description = "Makes a node eligible again, also one that was set aside after failures.\n"
+                   "A drain stays in force until 'brood undrain'.",
+    .arguments = {1, 1},
+    .run = run_uncordon,
 };
 
 /* ---------------------------------------------------------------- rebalance */

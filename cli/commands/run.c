@@ -37,23 +37,26 @@ static bool has_changed(const struct api_response *response)
 }
 
 /* Describes a successful response to the write. */
-static const char *outcome(const struct api_response *response)
+static const char *outcome(const struct api_response *response, bool begins_run)
 {
     if (options.dry_run) return "accepted (dry run): nothing was changed";
     if (response->status == 201) return "created";
+    if (begins_run) return "started again";
     return has_changed(response) ? "changed" : "unchanged";
 }
 
-static bool put_child(struct api *api, const cJSON *spec, struct api_response *response)
+static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
+                      struct api_response *response)
 {
     const char *supervisor = json_string(spec, "supervisor");
     g_autofree char *name = url_encode(json_string(spec, "name"));
     g_autofree char *above = url_encode(supervisor == NULL ? "default" : supervisor);
-    g_autofree char *path = options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
-                                        : g_strconcat("/v1/children/", name, NULL);
+    g_autofree char *path =
+        options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
+                    : g_strconcat("/v1/children/", name, begins_run ? "/runs" : "", NULL);
     g_autofree char *query = g_strconcat(path, options.dry_run ? "?dry_run" : "", NULL);
     g_autofree char *body = cJSON_PrintUnformatted(spec);
-    struct api_request request = {.method = options.new ? "POST" : "PUT",
+    struct api_request request = {.method = options.new || begins_run ? "POST" : "PUT",
                                   .path = query,
                                   .body = body,
                                   .retries_conflict = !options.dry_run};
@@ -65,13 +68,6 @@ static bool put_child(struct api *api, const cJSON *spec, struct api_response *r
     return sent;
 }
 
-/* The child as it was before this command. */
-struct former {
-    bool there, over;
-    uint64_t epoch;
-    char *end; /* when it had ended last; NULL: it had not */
-};
-
 /* Has it ended by itself? A child that was stopped stays down until `brood start`. */
 static bool is_over(const cJSON *child)
 {
@@ -80,22 +76,7 @@ static bool is_over(const cJSON *child)
     return ended && !wait_stays_down(child);
 }
 
-static struct former get_former(struct api *api, const char *name)
-{
-    g_autofree char *path = api_path("/v1/children/", name, "");
-    g_auto(api_response) response = {0};
-    struct former former = {.there = false};
-    if (api_get(api, path, &response)) {
-        former.there = true;
-        former.over = is_over(response.json);
-        former.epoch = (uint64_t)json_number(response.json, "epoch");
-        former.end = g_strdup(job_last_end(response.json));
-    }
-    return former;
-}
-
-/* `run` is imperative: it starts a child that had ended and that the write did not restart.
- * If-Match makes sure that a retried request runs a job only once. */
+/* `run` is imperative: it starts a child that had ended and that the write did not restart. */
 static bool start_again(struct api *api, const char *name, struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/start");
@@ -104,22 +85,6 @@ static bool start_again(struct api *api, const char *name, struct api_response *
     const char *const headers[] = {match, NULL};
     struct api_request request = {.method = "POST", .path = path, .headers = headers};
     return api_send(api, &request, response);
-}
-
-/* A running job cannot run a second time under the same name. A changed spec is not a second run:
- * it replaces the first. */
-static bool refuse_second_run(const char *name, const struct former *former,
-                              struct api_response *response)
-{
-    const cJSON *spec = json_member(response->json, "spec");
-    bool same = former->there && !former->over && !is_over(response->json) &&
-                !has_changed(response) && !wait_stays_down(response->json) &&
-                former->epoch == (uint64_t)json_number(response->json, "epoch");
-    if (!same || former->epoch == 0 || json_is(spec, "restart", "permanent")) return false;
-    g_free(response->error);
-    response->error = g_strdup_printf("%s has not ended since its last run: not run again", name);
-    response->exit_code = EXIT_CONFLICT;
-    return true;
 }
 
 static bool prints_progress(void)
@@ -139,20 +104,17 @@ static void print_warnings(struct api *api, const cJSON *spec, const struct api_
 }
 
 /* Writes the spec, and sees to it that this leads to a run. */
-static bool begin(struct api *api, const cJSON *spec, struct former *former,
+static bool begin(struct api *api, const cJSON *spec, bool begins_run,
                   struct api_response *response)
 {
     const char *name = json_string(spec, "name");
-    if (!options.new && !options.dry_run) *former = get_former(api, name);
-    if (!put_child(api, spec, response)) return false;
-    if (prints_progress()) printf("%s: %s\n", name, outcome(response));
+    if (!put_child(api, spec, begins_run, response)) return false;
+    if (prints_progress()) printf("%s: %s\n", name, outcome(response, begins_run));
     if (prints_progress() && options.dry_run && json_string(response->json, "reason") != NULL)
         printf("%s: %s\n", name, json_string(response->json, "reason"));
     fflush(stdout);
     print_warnings(api, spec, response);
-    if (!former->over || !is_over(response->json) ||
-        former->epoch != (uint64_t)json_number(response->json, "epoch"))
-        return !refuse_second_run(name, former, response);
+    if (options.dry_run || begins_run || !is_over(response->json)) return true;
     if (!start_again(api, name, response)) return false;
     if (prints_progress()) printf("%s: started again\n", name);
     return true;
@@ -165,14 +127,14 @@ static void print_result(const char *name, const struct api_response *response, 
     else if (waited) show_state_line(name, response->json);
 }
 
-static int await_end(struct api *api, const char *name, const struct former *former,
-                     struct api_response *response)
+/* `response` is that to the write, and afterwards the child's last JSON. */
+static int await_end(struct api *api, const char *name, struct api_response *response)
 {
     struct job job = {.name = name,
+                      .run = (uint64_t)json_number(json_member(response->json, "run"), "number"),
+                      .create_index = (uint64_t)json_number(response->json, "create_index"),
                       .timeout_ms = options.timeout_ms >= 0 ? options.timeout_ms : INT64_MAX,
-                      .shows_output = options.attach,
-                      .former_epoch = former->epoch,
-                      .former_end = former->end};
+                      .shows_output = options.attach};
     int exit_code = job_await(api, &job, response);
     if (exit_code == EXIT_DONE && !options.attach) print_result(name, response, true);
     return exit_code;
@@ -184,10 +146,9 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     bool waits = !options.no_wait && !options.dry_run;
     g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
-    struct former former = {.there = false};
-    bool good = begin(api, spec, &former, &response);
+    bool good = begin(api, spec, to_its_end || json_is(spec, "restart", "temporary"), &response);
     if (good && waits && to_its_end) {
-        exit_code = await_end(api, name, &former, &response);
+        exit_code = await_end(api, name, &response);
     } else {
         if (good && waits) {
             struct wait wait = wait_for_option(WAIT_RUNNING, options.timeout_ms);
@@ -198,7 +159,6 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
         if (good) print_result(name, &response, waits);
         else exit_code = api_fail(&response);
     }
-    g_free(former.end);
     return exit_code;
 }
 
@@ -231,8 +191,8 @@ const struct command run_command = {
         "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
         "A job is a child with --restart transient or temporary. With --attach or\n"
         "--wait=completed, brood waits for it to finish and exits with its exit code; both\n"
-        "imply --restart temporary.\n\n"
-        "  brood run migrate --attach --timeout 10m -- /srv/shop/migrate up",
+        "imply --restart temporary. While a run is in progress, another one is refused.\n\n"
+        "  brood run migrate --attach --time-limit 10m -- /srv/shop/migrate up",
     .arguments = {1, 1},
     .options = {run_options, spec_options},
     .has_rest = true,

@@ -37,12 +37,18 @@ static void add_events(struct api *api, cJSON *child)
 
 static bool get_children(struct api *api, cJSON *children, struct api_response *response)
 {
+    g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
     for (const char *const *filter = status_child_filters; *filter != NULL; filter++) {
         g_autofree char *path = g_strdup_printf("/v1/children?limit=%d&%s", CHILDREN_MAX, *filter);
         if (!api_get(api, path, response)) return false;
         cJSON *items = json_member(response->json, "items");
         while (cJSON_GetArraySize(items) > 0) {
             cJSON *child = cJSON_DetachItemFromArray(items, 0);
+            if (g_hash_table_contains(seen, name_of(child))) { /* two filters match it */
+                cJSON_Delete(child);
+                continue;
+            }
+            g_hash_table_add(seen, (char *)name_of(child));
             if (json_is(child, "state", "starting")) add_events(api, child);
             cJSON_AddItemToArray(children, child);
         }

@@ -29,6 +29,7 @@ static const struct {
     {"running", 32},
     {"ready", 32},
     {"completed", 36},
+    {"succeeded", 36},
     {"stopped", 36},
     /* Of services. */
     {"mixed", 31},
@@ -201,6 +202,14 @@ static void words_field(const char *label, const cJSON *array)
     field(label, "%s", text);
 }
 
+static void run_field(const char *label, const cJSON *run)
+{
+    if (!cJSON_IsObject(run)) return;
+    const char *reason = json_string_or_empty(run, "reason");
+    field(label, "%.0f, %s%s%s", json_number(run, "number"), json_string_or_empty(run, "state"),
+          *reason != '\0' ? ": " : "", reason);
+}
+
 static void show_last_exit(const cJSON *last)
 {
     if (!cJSON_IsObject(last)) return;
@@ -302,6 +311,8 @@ void show_child(const cJSON *child)
               json_number(child, "incarnation"), json_number(child, "fence"));
     }
     field("restarts", "%.0f", json_number(child, "restarts"));
+    run_field("run", json_member(child, "run"));
+    run_field("failed run", json_member(child, "failed_run"));
     show_last_exit(json_member(child, "last_exit"));
     field("failure", "%s", json_string_or(child, "failure", ""));
     words_field("tried nodes", json_member(child, "tried_nodes"));

@@ -9,21 +9,25 @@
 #define SURVEY_MS 500 /* between two looks at the node's children */
 #define ADVICE                                                                                     \
     "The drain stays in force, and continues when that is resolved. 'brood drain %s --force' "     \
-    "ignores the availability budget, and 'brood undrain %s' cancels the drain"
+    "waits for nothing, and 'brood undrain %s' cancels the drain"
 
-void drain_print_overrides(struct api *api, const char *node, uint64_t *after)
+bool drain_print_overrides(struct api *api, const char *node, uint64_t *after)
 {
     g_autofree char *events = api_path("/v1/events?follow=false&topic=node&name=", node, "");
     g_autofree char *path = g_strdup_printf("%s&after=%" G_GUINT64_FORMAT, events, *after);
     g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response) || response.size == 0) return;
+    if (!api_get(api, path, &response) || response.size == 0) return false;
+    bool has_interrupted = false;
     g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
     for (char **line = lines; *line != NULL; line++) {
         g_autoptr(cJSON) event = cJSON_Parse(*line);
         *after = MAX(*after, (uint64_t)json_number(event, "index"));
-        if (json_is(event, "type", "budget_overridden"))
+        bool interrupts = json_is(event, "type", "job_interrupted");
+        if (interrupts || json_is(event, "type", "budget_overridden"))
             fprintf(stderr, "%s: %s\n", node, json_string_or_empty(event, "reason"));
+        has_interrupted = has_interrupted || interrupts;
     }
+    return has_interrupted;
 }
 
 /* What the replicas on the node are waiting for. */
@@ -80,7 +84,10 @@ static struct survey survey_waits(struct api *api, const char *node, GHashTable 
         const char *name = json_string(child, "move_waits_for");
         if (name == NULL && json_true(child, "move_waits"))
             note_wait(&survey, printed,
-                      g_strdup_printf("the replicas on %s wait until it is heard again", node));
+                      json_is(child, "state", "unknown")
+                          ? g_strdup_printf("the replicas on %s wait until it is heard again", node)
+                          : g_strdup_printf("the job %s is left to finish",
+                                            json_string_or_empty(child, "name")));
         if (name == NULL || !g_hash_table_add(peers, (char *)name)) continue;
         g_autofree char *path = api_path("/v1/children/", name, "");
         g_auto(api_response) peer = {0};
@@ -128,7 +135,7 @@ static bool is_empty(const cJSON *node)
 }
 
 bool drain_wait(struct api *api, const char *node, uint64_t after, int64_t timeout_ms,
-                struct api_response *response)
+                bool *has_interrupted, struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/nodes/", node, "");
     g_autoptr(GHashTable) printed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -141,7 +148,7 @@ bool drain_wait(struct api *api, const char *node, uint64_t after, int64_t timeo
             return false;
         bool drained = is_empty(response->json);
         if (!drained && monotonic_ms() < MIN(end_ms, survey_ms)) continue;
-        drain_print_overrides(api, node, &after);
+        if (drain_print_overrides(api, node, &after)) *has_interrupted = true;
         if (drained) return true;
         if (json_is(response->json, "state", "ready")) {
             response->exit_code = EXIT_CONFLICT;

@@ -4,15 +4,16 @@
 
 #include "cli/api.h"
 
-/* Prints each time that the drain has overridden an availability budget after the index `*after`,
- * and advances that. */
-void drain_print_overrides(struct api *api, const char *node, uint64_t *after);
+/* Prints each time that the drain has overridden an availability budget or stopped a job after the
+ * index `*after`, and advances that. Returns whether it has stopped a job. */
+bool drain_print_overrides(struct api *api, const char *node, uint64_t *after);
 
 /* True once the node is empty; `response` then holds the node. Otherwise it holds the exit code
  * and a message: the time is up, or replicas wait for peers that will not become ready by
  * themselves and no deadline will end that. `after` is an index from before the drain. A
- * `timeout_ms` of -1 means five minutes, counted from the drain's deadline if it has one. */
+ * `timeout_ms` of -1 means five minutes, counted from the drain's deadline if it has one. Sets
+ * `*has_interrupted` if the drain stops a job. */
 bool drain_wait(struct api *api, const char *node, uint64_t after, int64_t timeout_ms,
-                struct api_response *response);
+                bool *has_interrupted, struct api_response *response);
 
 #endif

@@ -18,34 +18,22 @@ bool job_parse_wait(const struct cli_option *option, const char *text, GError **
     return true;
 }
 
-static bool is_over(const cJSON *child)
+int job_exit_code(const cJSON *run)
 {
-    return json_is(child, "state", "completed") || json_is(child, "state", "failed") ||
-           json_is(child, "state", "stopped");
-}
-
-bool job_epoch_is_over(const cJSON *child, uint64_t epoch)
-{
-    return (uint64_t)json_number(child, "epoch") != epoch || is_over(child) ||
-           json_is(child, "state", "backoff") || json_is(child, "state", "pending");
-}
-
-const char *job_last_end(const cJSON *child)
-{
-    return json_string(json_member(child, "last_exit"), "at");
-}
-
-int job_exit_code(const cJSON *child, const char *before)
-{
-    const cJSON *last = json_member(child, "last_exit");
-    if (job_last_end(child) == NULL || g_strcmp0(job_last_end(child), before) == 0) return -1;
-    int signal = signal_from_name(json_string(last, "signal"));
+    if (json_is(run, "state", "pending") || json_is(run, "state", "running")) return -1;
+    const cJSON *exit = json_member(run, "exit");
+    int signal = signal_from_name(json_string(exit, "signal"));
     if (signal != 0) return 128 + signal;
-    int code = (int)json_number(last, "code");
-    if (code != 0) return code;
-    /* An operator or a failed check stopped it, so its exit code 0 does not mean success. */
-    if (json_is(child, "state", "stopped")) return EXIT_CONFLICT;
-    return json_is(child, "state", "failed") ? EXIT_FAILED : EXIT_DONE;
+    int code = (int)json_number(exit, "code");
+    if (code != 0 || json_is(run, "state", "succeeded")) return code;
+    return json_is(run, "state", "failed") ? EXIT_FAILED : EXIT_CONFLICT;
+}
+
+bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_response *response)
+{
+    g_autofree char *runs = api_path("/v1/children/", name, "/runs");
+    g_autofree char *path = g_strdup_printf("%s?run=%" G_GUINT64_FORMAT, runs, number);
+    return api_get(api, path, response);
 }
 
 /* ---------------------------------------------------------------- its output */
@@ -56,8 +44,9 @@ static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 {
     g_auto(api_response) response = {0};
     bool responded = api_get(api, path, &response) || response.status == 404;
-    uint64_t index = responded && job_epoch_is_over(response.json, epoch) ? response.index : 0;
-    return index;
+    bool is_over = (uint64_t)json_number(response.json, "epoch") != epoch ||
+                   json_string(response.json, "node") == NULL;
+    return responded && is_over ? response.index : 0;
 }
 
 /* Prints the epoch's output to its end, or until the deadline. The server or the agent may not know
@@ -91,50 +80,75 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
 
 /* ---------------------------------------------------------------- its end */
 
-static int conclude(const struct job *job, const cJSON *child)
-{
-    int code = job_exit_code(child, job->former_end);
-    g_autofree char *state = wait_describe(job->name, child);
-    if (code == EXIT_DONE) return code;
-    if (code < 0) code = json_is(child, "state", "stopped") ? EXIT_CONFLICT : EXIT_FAILED;
-    return command_fail((enum exit_code)code, "%s", state);
-}
-
 struct job_watch {
-    const struct job *job;
-    uint64_t epoch; /* whose output has been shown, or that was there before */
+    struct job job;
+    uint64_t epoch; /* whose output has been shown */
     int64_t deadline_ms, place_deadline_ms;
+    bool is_stale; /* much may have happened since the child was read */
 };
 
-/* Has another process of it been begun since the last poll, on whichever node? */
-static bool has_begun(struct job_watch *watch, const cJSON *child)
+static int conclude(const char *name, const cJSON *run)
 {
-    uint64_t epoch = (uint64_t)json_number(child, "epoch");
-    if (epoch <= watch->epoch || json_is(child, "state", "pending")) return false;
-    watch->epoch = epoch;
-    watch->place_deadline_ms = INT64_MAX;
-    return true;
+    int code = job_exit_code(run);
+    if (code <= EXIT_DONE) return code;
+    const char *reason = json_string_or_empty(run, "reason");
+    return command_fail((enum exit_code)code, "run %.0f of %s %s%s%s", json_number(run, "number"),
+                        name, json_string_or_empty(run, "state"), *reason != '\0' ? ": " : "",
+                        reason);
 }
 
-/* -1: it has not ended, and is to be waited for. */
-static int judge(const struct job_watch *watch, const cJSON *child)
+/* Like the next two, returns -1 if the run is to be waited for. */
+static int check_deadlines(const struct job_watch *watch, const cJSON *child)
 {
     int64_t now_ms = monotonic_ms();
-    if (is_over(child)) return conclude(watch->job, child);
     bool unplaced = wait_is_unplaced(child) && now_ms >= watch->place_deadline_ms;
     if (!unplaced && now_ms < watch->deadline_ms) return -1;
-    g_autofree char *state = wait_describe(watch->job->name, child);
+    g_autofree char *state = wait_describe(watch->job.name, child);
     return command_fail(unplaced ? EXIT_NOT_PLACED : EXIT_TIMED_OUT, "timed out: %s", state);
+}
+
+static int follow_run(struct api *api, struct job_watch *watch, const char *path, const cJSON *run)
+{
+    uint64_t epoch = (uint64_t)json_number(run, "epoch");
+    if (epoch > watch->epoch) {
+        watch->epoch = epoch;
+        watch->place_deadline_ms = INT64_MAX;
+        watch->is_stale = watch->job.shows_output;
+    }
+    if (!watch->is_stale) return conclude(watch->job.name, run);
+    show_output(api, path, epoch, watch->deadline_ms);
+    return -1;
+}
+
+static int follow_child(struct api *api, struct job_watch *watch, const char *path,
+                        const cJSON *child)
+{
+    struct job *job = &watch->job;
+    const cJSON *run = json_member(child, "run");
+    uint64_t newest = (uint64_t)json_number(run, "number");
+    uint64_t create_index = (uint64_t)json_number(child, "create_index");
+    if (job->run == 0) {
+        if (json_number(child, "running_generation") != 0) return -1;
+        if (newest == 0) return command_fail(EXIT_CONFLICT, "%s has had no run", job->name);
+        job->run = newest;
+        job->create_index = create_index;
+    }
+    if (create_index != job->create_index)
+        return command_fail(EXIT_NOT_FOUND, "%s was removed", job->name);
+    if (newest == job->run) return follow_run(api, watch, path, run);
+    g_auto(api_response) own = {0};
+    if (job_get_run(api, job->name, job->run, &own)) return follow_run(api, watch, path, own.json);
+    if (own.exit_code != EXIT_NO_SERVER) return api_fail(&own);
+    watch->is_stale = true;
+    return -1;
 }
 
 int job_await(struct api *api, const struct job *job, struct api_response *response)
 {
     int64_t now_ms = monotonic_ms(), contact_ms = now_ms;
     g_autofree char *path = api_path("/v1/children/", job->name, "");
-    struct job_watch watch = {.job = job,
-                              .epoch = job->former_epoch,
-                              .deadline_ms = INT64_MAX,
-                              .place_deadline_ms = now_ms + WAIT_PLACE_MS};
+    struct job_watch watch = {
+        .job = *job, .deadline_ms = INT64_MAX, .place_deadline_ms = now_ms + WAIT_PLACE_MS};
     if (job->timeout_ms != INT64_MAX) watch.deadline_ms = now_ms + job->timeout_ms;
     int exit_code = -1;
     api_learn_servers(api);
@@ -149,13 +163,10 @@ int job_await(struct api *api, const struct job *job, struct api_response *respo
             continue;
         }
         contact_ms = monotonic_ms();
-        index = response->index;
-        if (has_begun(&watch, response->json) && job->shows_output) {
-            show_output(api, path, watch.epoch, watch.deadline_ms);
-            index = 0; /* much may have happened meanwhile */
-        } else {
-            exit_code = judge(&watch, response->json);
-        }
+        watch.is_stale = false;
+        exit_code = follow_child(api, &watch, path, response->json);
+        if (exit_code < 0 && !watch.is_stale) exit_code = check_deadlines(&watch, response->json);
+        index = watch.is_stale ? 0 : response->index;
     }
     return exit_code;
 }

@@ -15,26 +15,22 @@ option_parser job_parse_wait;
 
 struct job {
     const char *name;
+    /* The run to follow, and the create_index of its child. 0: the newest run, as soon as no run of
+     * an older spec is in progress. */
+    uint64_t run, create_index;
     int64_t timeout_ms; /* INT64_MAX: none */
     bool shows_output;  /* on stdout, as it comes */
-    /* Of the previous run under this name, to tell it from this one; 0 and NULL: there was none. */
-    uint64_t former_epoch;
-    const char *former_end;
 };
 
-/* Returns the job's own exit code, 128 + N when signal N ended it; or why that is not known, one of
- * enum exit_code. What is not 0 has been explained on stderr. `response` has the child's last
- * JSON. */
+/* Returns the exit code of the run (see job_exit_code); or why that is not known, one of enum
+ * exit_code. What is not 0 has been explained on stderr. `response` has the child's last JSON. */
 int job_await(struct api *api, const struct job *job, struct api_response *response);
 
-/* Pure. Has this process of it ended, so that it writes nothing more? `child` may be NULL. */
-bool job_epoch_is_over(const cJSON *child, uint64_t epoch);
+/* Reads one run of a child into `response`. False, with the error there, if it is not kept. */
+bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_response *response);
 
-/* Pure. When a child has ended last; NULL: it has not. Borrowed from it. */
-const char *job_last_end(const cJSON *child);
-
-/* Pure. How the child has ended since `before`, the time of its last end then (or NULL); -1: it has
- * not run since. One that was stopped, or has failed, is no success, whatever its exit code. */
-int job_exit_code(const cJSON *child, const char *before);
+/* Pure. The exit code of a run's process, 128 + N when signal N ended it; -1 if the run has not
+ * ended. It is 0 only for a run that has succeeded. */
+int job_exit_code(const cJSON *run);
 
 #endif

@@ -4,6 +4,7 @@
 #include "model/spec/data_marks.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/records.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
@@ -25,7 +26,8 @@ void agent_assignments_clear(struct agent_assignments *collected)
 static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
 {
     STRINGS_SET(assignment, keep, child->rare->kept_folders, child->rare->n_kept_folders);
-    if (child->prefetch == NULL) return;
+    /* The next run of a job may be placed on another node. */
+    if (child->prefetch == NULL || spec_is_job(child->prefetch->outgoing)) return;
     message_autofree Brood__ChildSpec *next = spec_unpack(child->spec);
     assignment->fetch = g_steal_pointer(&next->artifacts);
     assignment->n_fetch = next->n_artifacts;

@@ -20,7 +20,7 @@ static bool visit_waiting(const struct child_record *child, void *data)
     if (child->spec != tick->spec || node->drain_until_ms != tick->until_ms) {
         tick->spec = child->spec;
         tick->until_ms = node->drain_until_ms;
-        tick->is_due = drain_due_ms(node, child->spec) <= tick->at_ms;
+        tick->is_due = drain_due_ms(node, child) <= tick->at_ms;
     }
     if (tick->is_due && g_hash_table_add(tick->due, (void *)node))
         commands_add_node_change(tick->commands, node, BROOD__NODE_CHANGE__KIND__DRAIN_DUE, NULL);

@@ -7,6 +7,7 @@
 #include "model/limits.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/followers.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
 /* Up to this many unplaced children are retried whenever room may have appeared. If there are more,
@@ -128,9 +129,10 @@ static bool wants_placement(const struct child_record *child)
 static uint64_t forget_at_ms(const struct child_record *child)
 {
     bool for_good = child->state == BROOD__CHILD_STATE__COMPLETED ||
-                    (child->state == BROOD__CHILD_STATE__FAILED &&
-                     child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY);
-    if (child->rare->ended_at_ms == 0 || child->node != NULL || !for_good) return 0;
+                    (child->state == BROOD__CHILD_STATE__FAILED && spec_is_job(child->spec));
+    if (child->spec->retain_ms < 0 || child->rare->ended_at_ms == 0 || child->node != NULL ||
+        !for_good || child->rare->failed_run != 0)
+        return 0;
     return child->rare->ended_at_ms + (uint64_t)child->spec->retain_ms;
 }
 

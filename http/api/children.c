@@ -76,6 +76,7 @@ struct scan {
     const struct waiter_interest *filter;
     const Brood__Token *token;
     bool fetch_failed; /* only those that run on without their new artifacts */
+    bool failed_run;   /* only jobs with an open failure */
     GArray *found;     /* struct child_view */
     size_t scanned;
     const char *last; /* borrowed from the state; copied before the lock is given up */
@@ -104,6 +105,7 @@ static bool scan_child(const struct child_record *child, void *data)
     }
     if (scan->fetch_failed && (child->prefetch == NULL || child->prefetch->error == NULL))
         return true;
+    if (scan->failed_run && child->rare->failed_run == 0) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view view = child_view_acquire(scan->state, child);
     g_array_append_val(scan->found, view);
@@ -162,17 +164,19 @@ void children_list(struct request *request)
 {
     struct waiter_interest filter;
     struct list list;
-    bool first = true, room = true, fetch_failed = false;
+    bool first = true, room = true, fetch_failed = false, failed_run = false;
     uint64_t index = 0;
 
     if (!children_interest(request, &filter) || !children_check_supervisor(request) ||
-        !request_flag(request, "fetch_failed", &fetch_failed) || !list_open(&list, request))
+        !request_flag(request, "fetch_failed", &fetch_failed) ||
+        !request_flag(request, "failed_run", &failed_run) || !list_open(&list, request))
         return;
     g_autofree char *after = g_strdup(list.after);
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
         GArray *found = child_views_new();
         scan = (struct scan){.filter = &filter, .found = found, .end = true};
         scan.fetch_failed = fetch_failed;
+        scan.failed_run = failed_run;
         scan.token = request->caller.rules;
         scan.state = request_read_lock(request);
         if (first) index = request->shown_index;
@@ -258,9 +262,10 @@ static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
     return NULL;
 }
 
-void children_put(struct request *request)
+static void write_spec(struct request *request, bool begins_run)
 {
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;
+    put.has_begins_run = put.begins_run = begins_run;
     Brood__Condition condition;
     if (!child_wait_parse(request) || !request_condition(request, &condition, &put.condition))
         return;
@@ -268,6 +273,17 @@ void children_put(struct request *request)
     if (put.spec == NULL) return;
     request_write(request, COMMAND(PUT_CHILD, .put_child = &put), put_done);
     message_free(put.spec);
+}
+
+void children_put(struct request *request)
+{
+    write_spec(request, false);
+}
+
+/* A POST, so that an Idempotency-Key keeps a repeated request from running the job twice. */
+void children_run(struct request *request)
+{
+    write_spec(request, true);
 }
 
 static void create_done(struct request *request, struct apply_result *result)
@@ -362,6 +378,11 @@ void children_move(struct request *request)
 void children_reload(struct request *request)
 {
     if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RELOAD, NULL, NULL);
+}
+
+void children_dismiss(struct request *request)
+{
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__DISMISS, NULL, NULL);
 }
 
 char *children_read_signal(struct request *request)

@@ -24,6 +24,8 @@ const char *log_place_of(const struct state *state, const struct child_record *c
     uint64_t position = events_end_position(ring);
 
     if (epoch == 0 || epoch == child->epoch) return node_of_child(child);
+    for (size_t i = 0; i < child->rare->n_runs; i++)
+        if (child->rare->runs[i]->epoch == epoch) return child->rare->runs[i]->node;
     while (position > events_first_position(ring)) {
         const struct event *event = events_at(ring, --position);
         if (event->epoch == epoch && is_about(event, child->name) && node_of_event(event) != NULL)

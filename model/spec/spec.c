@@ -380,6 +380,22 @@ static bool check_restart_limit(const Brood__RestartLimit *limit, const struct j
            check_time(limit->within_ms, 1, "within_ms", &at, fault);
 }
 
+static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
+                       struct fault *fault)
+{
+    const char *of_job = spec->has_time_limit_ms ? "time_limit_ms"
+                         : spec->retries > 0     ? "retries"
+                                                 : NULL;
+    if (of_job != NULL && spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
+        return json_path_refuse_key(at, of_job, fault,
+                                    "only a job has '%s': set 'restart' to 'temporary'", of_job);
+    return (!spec->has_time_limit_ms ||
+            check_time(spec->time_limit_ms, 1, "time_limit_ms", at, fault)) &&
+           check_range(spec->retries, 0, LIMIT_RETRIES, "retries", at, fault) &&
+           check_range(spec->keep_runs, 1, LIMIT_KEPT_RUNS, "keep_runs", at, fault) &&
+           check_time(spec->retain_ms, 0, "retain_ms", at, fault);
+}
+
 static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
@@ -389,8 +405,7 @@ static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
            check_signals(spec, at, fault) && check_backoff(spec->backoff, at, fault) &&
            check_restart_limit(spec->restart_limit, at, fault) &&
            (spec->ready == NULL || check_ready(spec, at, fault)) &&
-           (spec->health == NULL || check_health(spec, at, fault)) &&
-           check_time(spec->retain_ms, 0, "retain_ms", at, fault) &&
+           (spec->health == NULL || check_health(spec, at, fault)) && check_runs(spec, at, fault) &&
            check_time(spec->handoff_timeout_ms, 0, "handoff_timeout_ms", at, fault);
 }
 
@@ -626,7 +641,7 @@ bool spec_uses_notify(const Brood__ChildSpec *spec)
 unsigned spec_level(const Brood__ChildSpec *spec)
 {
     if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
-        spec_needs_runner(spec) || spec->stop_delay_ms > 0)
+        spec_needs_runner(spec) || spec->stop_delay_ms > 0 || spec->has_time_limit_ms)
         return 1;
     return 0;
 }

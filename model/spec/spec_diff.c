@@ -105,8 +105,8 @@ static const char *const fixed_at_start[] = {
     "limits",  "partition", "channel",   "env_files", "directories", "process", "sandbox",
     "hooks",   "stop_mode", "artifacts", "service",   NULL};
 /* The fields that have no effect on how a child runs. */
-static const char *const descriptive[] = {"description", "owner", "groups", "meta",
-                                          "retain_ms",   "logs",  NULL};
+static const char *const descriptive[] = {"description", "owner",     "groups", "meta",
+                                          "retain_ms",   "keep_runs", "logs",   NULL};
 
 /* The watchdog time that the process was given: WATCHDOG_USEC; 0: there is none. */
 static int64_t watchdog_ms(const Brood__ChildSpec *spec)

@@ -64,6 +64,8 @@ bool check_child_room(const struct state *state, const char *name, const struct 
 /* Has the cluster room for so many more children? */
 bool check_cluster_room(const struct state *state, size_t count, const char *field,
                         struct fault *fault);
+/* Clears every wait and failure of a child that has no assignment. */
+void child_set_idle(struct child_record *next, Brood__ChildState idle);
 /* Stops the child, and removes its record as soon as its processes are gone. */
 void child_remove(struct state *state, const struct child_record *child);
 /* Requests that the agent stop the assignment. */
@@ -154,6 +156,8 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
 /* The back-off after the child's last exit. Sets `often` if its streak exceeds
  * restart_limit.max. */
 uint64_t child_wait_ms(const struct child_record *child, bool *often);
+/* The wait of a job after so many failed attempts of its run. */
+uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts);
 enum restart_limit {
     RESTARTS_KEPT,
     RESTARTS_STOP_CHILD, /* `given_up` is set: it is not to run any more */
@@ -226,7 +230,8 @@ void moves_advance(struct state *state);
 
 /* ---- prefetch.c: `before` is the spec that the child's node runs, `after` its new one */
 #define REASON_UPDATED "its spec has changed"
-/* Begins a prefetch if the child runs and gets other artifacts; otherwise ends the one it has. */
+/* Begins a prefetch if the child runs and gets other artifacts, or is a job at work that gets
+ * another program; otherwise ends the one it has. */
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after);
 bool prefetch_has_changes(const struct child_record *child, const Brood__ChildStatus *status);

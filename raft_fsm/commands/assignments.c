@@ -5,6 +5,7 @@
 #include "model/spec/data_marks.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
 /* A child whose local restart budget was spent waits before it is tried again, longer each time. */
@@ -35,7 +36,6 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     next->state = BROOD__CHILD_STATE__FAILED;
     next->no_node_fits = false;
     next->rare->ended_at_ms = state->at_ms;
-    /* A temporary child runs once, and its record expires. */
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     g_autofree char *text =
         stays ? g_strdup_printf("%s; 'brood restart %s' tries again", reason, next->name)
@@ -256,12 +256,13 @@ static struct child_record *without_node(struct state *state, const struct child
     if (status != NULL) {
         *ends = child_note_ends(next, child, status);
         child_copy_status(next, status);
+        run_note_status(next, status);
         handoff_apply_end(state, next, status);
     }
     data_apply_end(next, status);
     handoff_give_up(state, next, "its node was lost before it answered");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
-    *was_wanted = !next->want_down && next->prefetch == NULL;
+    *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_set_prefetch(next, NULL);
     child_end_move_wait(next);
     shared_string_set(&next->previous_node, child->node);
@@ -296,11 +297,27 @@ static void release_removed(struct state *state, const struct child_record *chil
     state_remove_child(state, child->name);
 }
 
+/* A job that was being stopped for a drain. It may have completed before its node learned that. */
+static void release_drained(struct state *state, const struct child_record *child,
+                            struct child_record *next, const Brood__ChildStatus *status)
+{
+    if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED &&
+        child->assigned_generation == child->generation) {
+        release_by_status(state, next, status, 0, &(struct consequence){0});
+        return;
+    }
+    next->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
+    child_give_up(state, next, "its node was drained, and it is temporary");
+    g_autofree char *text =
+        g_strdup_printf("the job '%s' was stopped before it had finished", child->name);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "job_interrupted", child->node,
+                    BROOD__NODE_STATE__NODE_DRAINING, -1, text);
+}
+
 void child_release(struct state *state, const struct child_record *child, enum release_reason why,
                    const Brood__ChildStatus *status)
 {
     g_assert(child->node != NULL && (why == RELEASE_ENDED) == (status != NULL));
-    const struct node_record *node = state_node(state, child->node);
     struct consequence consequence = {.limit = RESTARTS_KEPT};
     uint32_t ends;
     note_outcomes(state, child, status);
@@ -310,8 +327,6 @@ void child_release(struct state *state, const struct child_record *child, enum r
     }
     bool was_wanted;
     struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
-    bool leaves_temporary = node->draining && next->rare->move_to == NULL &&
-                            next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         release_stopped(next, status);
     } else if (next->rare->given_up != NULL) {
@@ -319,8 +334,8 @@ void child_release(struct state *state, const struct child_record *child, enum r
         child_give_up(state, next, reason);
     } else if (next->rare->turn == TURN(WAITS)) {
         release_with_siblings(state, next, status, was_wanted);
-    } else if (!was_wanted && leaves_temporary) {
-        child_give_up(state, next, "its node was drained, and it is temporary");
+    } else if (run_is_interrupted(next)) {
+        release_drained(state, child, next, status);
     } else if (!was_wanted || why == RELEASE_NOT_FOUND) {
         release_to_place(state, child, next);
     } else if (why == RELEASE_ENDED) {
@@ -329,6 +344,7 @@ void child_release(struct state *state, const struct child_record *child, enum r
         release_with_node(state, next, why, child->node, &consequence);
     }
     penalties_note(state, child, next, status);
+    run_end_attempt(state, child, next, status);
     state_store_child(state, next, "released");
     if (consequence.limit == RESTARTS_STOP_ALL) {
         supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
@@ -446,6 +462,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     child_copy_status(next, status);
+    run_note_status(next, status);
     if (!next->want_down) limit = child_count_restarts(state, next, ends);
     if (limit != RESTARTS_KEPT) {
         shared_string_set(&next->reason, next->rare->given_up);

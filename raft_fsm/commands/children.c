@@ -9,6 +9,7 @@
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
@@ -48,6 +49,8 @@ void child_settle(const struct state *state, struct child_record *next)
     if (next->prefetch != NULL) {
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
+    } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
+        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", and waits until it has finished");
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
         g_autofree char *reason = move_wait_reason(state, next);
         shared_string_set(&next->reason, reason);
@@ -77,8 +80,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     child_settle(state, next);
 }
 
-/* Clears every wait and failure of a child that has no assignment. */
-static void child_set_idle(struct child_record *next, Brood__ChildState idle)
+void child_set_idle(struct child_record *next, Brood__ChildState idle)
 {
     next->state = idle;
     next->no_node_fits = false;
@@ -138,6 +140,23 @@ bool check_child_room(const struct state *state, const char *name, const struct 
            (replaces_service || check_name_free(state, name, "", fault));
 }
 
+/* A run that has no node yet may be replaced by one with a corrected spec. So may that of a
+ * transient child, which is restarted for a new spec like any other. */
+static bool check_no_run(const struct child_record *old, const Brood__ChildSpec *spec,
+                         struct fault *fault)
+{
+    const Brood__Run *run = child_current_run(old);
+    if (run == NULL) return true;
+    message_autofree Brood__ChildSpec *before = child_unpack_spec(old, old->spec, NULL);
+    bool is_replaced =
+        old->node == NULL ? !run->has_due_at : !spec_is_job(child_assigned_spec(old));
+    if (is_replaced && child_queued_run(old) == NULL && spec_needs_restart(before, spec))
+        return true;
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "run %" G_GUINT64_FORMAT " of '%s' has not ended: not run again", run->number,
+                     old->name);
+}
+
 static bool may_put(const struct state *state, const Brood__PutChild *command,
                     struct apply_result *result)
 {
@@ -151,6 +170,10 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, fault) ||
         !check_not_managed(old, "", fault))
         return false;
+    if (command->begins_run && spec->restart == BROOD__RESTART_POLICY__PERMANENT)
+        return fault_set(fault, FAULT_INVALID, "/restart",
+                         "a permanent child has no runs: set 'restart' to 'temporary'");
+    if (command->begins_run && !creates && !check_no_run(old, spec, fault)) return false;
     if (spec->service != NULL)
         return fault_set(
             fault, FAULT_INVALID, "/service",
@@ -226,6 +249,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     next->rare->order_index = 0;
     STRINGS_CLEAR(next->rare, joined);
     STRINGS_CLEAR(next->rare, kept_folders);
+    runs_clear(next);
     child_set_handoff_state(next, NULL, 0);
     if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);
@@ -301,8 +325,14 @@ static void forget_failures(struct state *state, struct child_record *next, bool
 
 /* A child without a process stops waiting out the old spec's back-off. */
 static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
-                        bool changes_life)
+                        bool restarts, bool changes_life)
 {
+    /* What has completed was another program. */
+    if (restarts && next->desired == BROOD__DESIRED__DESIRED_STOPPED &&
+        next->state == BROOD__CHILD_STATE__COMPLETED) {
+        child_set_idle(next, BROOD__CHILD_STATE__STOPPED);
+        shared_string_set(&next->reason, REASON_STOPPED);
+    }
     bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->rare->ended_at_ms == 0;
     if (step->restarts || (waits && changes_life)) child_make_pending(state, next);
 }
@@ -346,8 +376,9 @@ static void child_update(struct state *state, const struct child_record *old,
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
     if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
-    if (next->node == NULL) update_idle(state, next, step, changes_life);
+    if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
     else update_assigned(state, next, step, restarts);
+    if (restarts) run_follow_new_program(state, next);
     data_follow_spec(state, next);
     state_store_child(state, next, "updated");
     g_free(alone.reason);
@@ -393,6 +424,18 @@ static uint64_t amend_secrets(struct state *state, const struct child_record *ol
     return change->deployment->head->create_index;
 }
 
+/* Starts a child that has ended or was stopped, unless its new spec has done so. */
+static bool start_again(struct state *state, const struct child_record *child)
+{
+    if (child_wants_to_run(child)) return false;
+    struct child_record *next = child_copy(child);
+    next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    if (next->node == NULL) child_make_pending(state, next);
+    run_begin_after_stop(state, next);
+    state_store_child(state, next, "start");
+    return true;
+}
+
 void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
@@ -401,6 +444,8 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
     state->deployments->acting = amend_secrets(state, result->child, spec);
     child_put_spec(state, command->spec, spec, NULL, result);
     state->deployments->acting = 0;
+    if (command->begins_run && start_again(state, state_child(state, command->spec->name)))
+        result->changed = true;
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
 }
@@ -652,12 +697,19 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         next->rare->reload_index = next->wanted_index = state->revision;
         event = "reload";
         break;
+    case BROOD__CHILD_REQUEST__KIND__DISMISS:
+        next->rare->failed_run = 0;
+        event = old->rare->failed_run != 0 ? "dismiss" : NULL;
+        break;
     default: break;
     }
     if (event == NULL) {
         child_unref(next);
         return;
     }
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__START ||
+        command->kind == BROOD__CHILD_REQUEST__KIND__RESTART)
+        run_begin_after_stop(state, next);
     result->changed = true;
     state_store_child(state, next, event);
     child_unref(result->child);
@@ -672,12 +724,7 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
             child->modify_index != command->items[i]->modify_index) {
             continue; /* decided on stale state */
         }
-        const struct service_record *service = state_service_of(state, child);
         state_remove_child(state, command->items[i]->name);
-        /* A service of jobs goes with the last of them. */
-        if (service != NULL && state_change(state, service->name) == NULL &&
-            !service_has_replicas(state, service->name))
-            state_remove_service(state, service->name);
         result->changed = true;
     }
 }

@@ -2,6 +2,7 @@
  * state, safe from any crash, until the next process of that name has received it. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
 /* At most half of a drain's deadline is for the response; the rest is for the stop. */
@@ -42,6 +43,9 @@ void child_move_away(struct state *state, struct child_record *next, const char 
                      int64_t deadline_ms, bool leaves)
 {
     g_assert(next->node != NULL);
+    if (spec_is_job(child_assigned_spec(next)) && next->rare->move_to == NULL &&
+        state_node(state, next->node)->draining)
+        run_interrupt(next);
     if (next->rare->handoff_index != 0 && deadline_ms < 0) {
         next->rare->handoff_leaves |= leaves;
         return;

@@ -236,7 +236,7 @@ static bool check_predecessors(const struct checking *checking)
 
 /* ------------------------------------------------------------------ pruning */
 
-/* Temporary children are jobs: they end, and then their records expire. */
+/* A job is never pruned: its record is what keeps it from running again. */
 static bool may_prune(const Brood__ApplyManifest *command, const struct spec *spec)
 {
     const Brood__Release *release = command->release;

@@ -1,7 +1,9 @@
 /* moves.c — drains and moves under the availability budget. A replica that may not be stopped yet
- * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. */
+ * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. So
+ * does a job on a draining node, until it has finished. */
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/services/budget.h"
 #include <string.h>
 
@@ -38,12 +40,14 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
                            child->rare->move_waits_for, child->spec->service);
 }
 
-/* Sets `*peer` to the one to wait for. It is NULL for a replica on a silent node, which may well be
- * serving: otherwise all replicas there would stop together when the node is heard again. */
+/* Sets `*peer` to the one to wait for. It is NULL for a job, and for a replica on a silent node,
+ * which may well be serving: otherwise all replicas there would stop together when the node is
+ * heard again. */
 static bool must_wait(struct budget *budget, const struct child_record *child, const char **peer)
 {
     uint32_t limit = budget_limit(budget->state, child);
     *peer = NULL;
+    if (child_is_left_to_finish(child)) return true;
     if (limit > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) return true;
     *peer = budget_take(budget, child, limit);
     return *peer != NULL;
@@ -175,10 +179,11 @@ static void drain_replica(struct state *state, struct drain *drain,
 {
     const char *peer;
     bool waits = must_wait(&drain->budget, child, &peer);
-    bool overrides =
-        waits && (drain->force || drain_due_ms(drain->node, child->spec) <= state->stamp_ms);
+    bool overrides = waits && (drain->force || drain_due_ms(drain->node, child) <= state->stamp_ms);
     struct child_record *next = child_copy(child);
-    if (overrides) {
+    if (overrides && child_is_left_to_finish(child)) {
+        begin_move(state, next, NULL);
+    } else if (overrides) {
         g_autofree char *reason =
             g_strdup_printf(MOVE_REASON_DRAIN ", regardless of the availability budget, because %s",
                             override_cause(drain));
@@ -206,9 +211,10 @@ static void note_overridden(struct state *state, const struct drain *drain)
                     BROOD__NODE_STATE__NODE_DRAINING, -1, reason);
 }
 
-/* Whether the budget has yet to decide about it. */
+/* Whether drain_replica has yet to decide about it. */
 static bool is_budgeted(const struct child_record *child)
 {
+    if (child_is_left_to_finish(child)) return true;
     return child->spec->service != NULL && child->rare->pinned_node == NULL && !child->want_down &&
            child->rare->handoff_index == 0;
 }

@@ -1,10 +1,13 @@
 /* prefetch.c — a child whose new spec has other artifacts is stopped only once its node has them.
  * Until then its assignment stays that of the outgoing generation, so a fetch that is slow or fails
- * takes nothing away, and a return to that generation restarts nothing. */
+ * takes nothing away, and a return to that generation restarts nothing. A job keeps its outgoing
+ * generation in the same way, but until its run has ended. */
 #include "model/limits.h"
 #include "model/spec/artifact.h"
+#include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
 static char *folder_of(const Brood__ChildSpec *spec)
@@ -15,12 +18,17 @@ static char *folder_of(const Brood__ChildSpec *spec)
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after)
 {
+    struct prefetch prefetch = {.outgoing = child_assigned_spec(old), .index = state->revision};
+    if (child_is_left_to_finish(old)) {
+        child_set_prefetch(next, spec_needs_restart(before, after) ? &prefetch : NULL);
+        child_settle(state, next);
+        return;
+    }
     if (old->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
         return;
     if (node_is_too_old(state_node(state, old->node), next->spec->level)) return; /* it leaves */
     g_autofree char *has = folder_of(before);
     g_autofree char *needs = folder_of(after);
-    struct prefetch prefetch = {.outgoing = child_assigned_spec(old), .index = state->revision};
     child_set_prefetch(next, needs != NULL && g_strcmp0(has, needs) != 0 ? &prefetch : NULL);
     next->has_run = next->has_run || next->pid != 0; /* in case it returns to what runs */
     child_settle(state, next);
@@ -29,7 +37,8 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
 bool prefetch_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
 {
     const struct prefetch *prefetch = child->prefetch;
-    return prefetch != NULL && !prefetch->done && status->fetched == prefetch->index &&
+    return prefetch != NULL && !spec_is_job(prefetch->outgoing) && !prefetch->done &&
+           status->fetched == prefetch->index &&
            (status->fetch_trouble == NULL ||
             g_strcmp0(status->fetch_trouble, prefetch->error) != 0);
 }
@@ -81,7 +90,8 @@ char *prefetch_reason(const struct child_record *child)
     const char *error = child->prefetch->error;
     return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
                            child->assigned_generation,
-                           error != NULL           ? "because the new artifacts cannot be fetched: "
+                           spec_is_job(child->prefetch->outgoing) ? "until it has finished"
+                           : error != NULL         ? "because the new artifacts cannot be fetched: "
                            : child->prefetch->done ? "until a rollout may stop it"
                                                    : "while the new artifacts are fetched",
                            error != NULL ? error : "");

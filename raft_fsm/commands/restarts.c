@@ -105,6 +105,13 @@ uint64_t child_wait_ms(const struct child_record *child, bool *often)
     return wait_ms;
 }
 
+uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts)
+{
+    static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return wait_of(spec->backoff != NULL ? spec->backoff : &usual, attempts + 1);
+}
+
 /* ------------------------------------------------------------------ limits */
 
 /* How it ended last, as far as that is known. */

@@ -118,6 +118,14 @@ bool change_is_job(const struct change *change)
            (change->rule != NULL && change->rule->job);
 }
 
+bool change_has_stopped_job(const struct change *change, const struct child_record *child)
+{
+    return change_is_job(change) && change->deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&
+           !change->deployment->head->rolling_back &&
+           child->desired == BROOD__DESIRED__DESIRED_STOPPED &&
+           child->state != BROOD__CHILD_STATE__COMPLETED;
+}
+
 struct spec *step_target(const struct step *step)
 {
     return step->action != STEP_ACTION(DELETE) ? step->change->target : NULL;
@@ -509,12 +517,12 @@ static void touch_blocked(struct state *state)
         at = g_tree_upper_bound(blocked, deployment_edit(state, g_tree_node_key(at)));
 }
 
-/* Is the child created, given another spec or deleted? The record of a job may expire. */
+/* Is the child created, given another spec or deleted? A job that has ended may be removed. */
 static bool is_write(const struct child_record *old, const struct child_record *next)
 {
     if (old == NULL) return true;
-    bool expires = old->rare->ended_at_ms != 0 && !child_is_missed(old);
-    if (next == NULL) return !old->removing && !expires;
+    bool has_ended = old->rare->ended_at_ms != 0 && !child_is_missed(old);
+    if (next == NULL) return !old->removing && !has_ended;
     return old->generation != next->generation || old->removing != next->removing;
 }
 

@@ -63,6 +63,8 @@ void deployments_trim(struct state *state);
 
 /* A job is there to complete. It is never rolled back, which would run the former one again. */
 bool change_is_job(const struct change *change);
+/* Does an apply need `child` to complete, although it is stopped? */
+bool change_has_stopped_job(const struct change *change, const struct child_record *child);
 /* Is it a server that has exited with success before its spec had run well? A port or a readiness
  * check tells a transient server from a job. */
 bool child_has_quit(const struct state *state, const struct child_record *child);

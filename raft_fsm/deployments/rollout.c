@@ -143,6 +143,10 @@ static void judge(struct state *state, struct step *step)
         step->failures >= step->change->deployment->head->update->max_failures) {
         g_autofree char *reason = failure_of(state, child);
         step_fail(state, step, child, reason);
+    } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
+        g_autofree char *reason = g_strdup_printf(
+            "the job is stopped, and has not completed; 'brood start %s' runs it", child->name);
+        step_fail(state, step, NULL, reason);
     } else if (reload_has_failed(step, child)) {
         step_fail(state, step, child, child->rare->reload_error);
     } else if (!step->change->deployment->gradual && child->prefetch != NULL &&

@@ -109,7 +109,7 @@ static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule_
     }
     if (order->decision != PACER_GO) return;
     g_autoptr(GPtrArray) children = workload_children(pacer->state, after->name);
-    /* The record of a completed job expires, and a service may have a count of 0. */
+    /* A completed job may have been removed, and a service may have a count of 0. */
     bool is_met = children->len == 0 &&
                   (after->completed || state_service(pacer->state, after->name) != NULL);
     for (guint i = 0; i < children->len; i++) {

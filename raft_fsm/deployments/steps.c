@@ -45,7 +45,8 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
 {
     const struct deployment *deployment = derivation->change->deployment;
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING)
+        return change_has_stopped_job(derivation->change, child);
     if (child->state == BROOD__CHILD_STATE__COMPLETED)
         return !derivation->is_proven && child_has_quit(derivation->state, child);
     bool is_on_trial = !derivation->is_proven && deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&

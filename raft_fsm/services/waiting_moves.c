@@ -1,6 +1,7 @@
 #include "raft_fsm/services/waiting_moves.h"
 #include "base/compare.h"
 #include "base/message.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/state_internal.h"
 
 /* For the leader's tick, the commit, and the way to the agent. */
@@ -130,9 +131,13 @@ void state_each_waiting_move(const struct state *state, child_visitor visit, voi
         if (!visit(g_tree_node_value(at), data)) return;
 }
 
-uint64_t drain_due_ms(const struct node_record *node, const struct spec *spec)
+uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child)
 {
     if (node->drain_until_ms == 0) return UINT64_MAX;
+    /* A job gains more from time to finish than from time to stop. */
+    if (child_is_left_to_finish(child))
+        return node->drain_until_ms - MIN(node->drain_until_ms, DUE_MARGIN_MS);
+    const struct spec *spec = child->spec;
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     int64_t needed_ms = message->stop_delay_ms +
                         (message->shutdown_ms < 0 ? UNLIMITED_STOP_MS : message->shutdown_ms);

@@ -80,6 +80,18 @@ static void step_lease(struct supervisor *supervisor, const struct lease *lease)
     }
 }
 
+static void reach_time_limit(struct supervisor *supervisor, struct child *child)
+{
+    if (child->cleaning) { /* its program has ended in time */
+        supervisor_set_deadline(supervisor, child, NO_DEADLINE);
+        return;
+    }
+    g_autofree char *why = g_strdup_printf("its time limit of %" G_GINT64_FORMAT " ms has passed",
+                                           child->assignment->spec->time_limit_ms);
+    child_note_failing(child, BROOD__CHILD_STATUS__FAILURE__TIME_LIMIT, why);
+    supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
+}
+
 static void step_timer(struct supervisor *supervisor)
 {
     while (supervisor_deadline_ms(supervisor) <= supervisor->now_ms) {
@@ -88,6 +100,8 @@ static void step_timer(struct supervisor *supervisor)
             supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
         else if (child->state == CHILD_DELAYING)
             supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+        else if (child_time_limit_end_ms(child) <= supervisor->now_ms)
+            reach_time_limit(supervisor, child);
         else supervisor_enter(supervisor, child, LIFE_READY);
     }
 }

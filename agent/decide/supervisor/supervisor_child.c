@@ -67,6 +67,13 @@ uint64_t child_delay_end_ms(const struct child *child)
     return MIN(end_ms, child->stop_by_ms - stop_ms);
 }
 
+uint64_t child_time_limit_end_ms(const struct child *child)
+{
+    const Brood__ChildSpec *spec = child->assignment->spec;
+    return spec->has_time_limit_ms ? child->started_ms + (uint64_t)spec->time_limit_ms
+                                   : NO_DEADLINE;
+}
+
 bool assignment_is_temporary(const Brood__Assignment *assignment)
 {
     return assignment->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;

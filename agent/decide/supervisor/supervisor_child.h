@@ -60,6 +60,8 @@ int64_t assignment_stop_ms(const Brood__Assignment *assignment);
 /* When the delay of its stop ends. A deadline shortens the delay so that the child keeps its
  * shutdown_ms, or half of the time if that is less. */
 uint64_t child_delay_end_ms(const struct child *child);
+/* When the program that it has executed reaches its time limit; or NO_DEADLINE. */
+uint64_t child_time_limit_end_ms(const struct child *child);
 /* Has a child that was replaced responded to resolve_conflict, or ended? */
 bool child_has_conflict_response(const struct child *child);
 /* Has its runner come as far as `stage`? True if it has none. */

@@ -130,6 +130,8 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
     else if (child->state == CHILD_DELAYING)
         supervisor_set_deadline(supervisor, child, child_delay_end_ms(child));
+    else if (child->state == CHILD_RUNNING)
+        supervisor_set_deadline(supervisor, child, child_time_limit_end_ms(child));
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
         supervisor_set_deadline(supervisor, child, NO_DEADLINE);
     act(supervisor, child, rule->actions);
@@ -180,8 +182,8 @@ void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
     if (await_runner(supervisor, child)) return;
     uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
     bool waits = checked && child->passed_ms == 0;
-    supervisor_set_deadline(supervisor, child,
-                            waits ? NO_DEADLINE : since_ms + child_stable_ms(child));
+    uint64_t ready_ms = waits ? NO_DEADLINE : since_ms + child_stable_ms(child);
+    supervisor_set_deadline(supervisor, child, MIN(ready_ms, child_time_limit_end_ms(child)));
 }
 
 void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child)

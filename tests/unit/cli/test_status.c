@@ -91,11 +91,14 @@ START_TEST(a_job_that_has_failed_is_a_note)
 {
     expect(
         "child b: failed: no such program\n"
-        "note: jobs that have failed: 2; a: exit code 7 (brood logs a)\n",
+        "note: jobs that have failed: 2; a: exit code 7 (brood logs a --run 3; brood dismiss a)\n",
         "{}", "[]",
-        "[{'spec':{'name':'a','restart':'temporary'},'state':'failed','reason':'exit code 7'},"
+        "[{'spec':{'name':'a','restart':'temporary'},'state':'running',"
+        "'failed_run':{'number':3,'reason':'exit code 7'}},"
+        "{'spec':{'name':'dismissed','restart':'temporary'},'state':'failed'},"
         "{'spec':{'name':'b','restart':'transient'},'state':'failed','reason':'no such program'},"
-        "{'spec':{'name':'c','restart':'temporary'},'state':'failed','reason':'exit code 1'}]");
+        "{'spec':{'name':'c','restart':'temporary'},'state':'failed',"
+        "'failed_run':{'number':1,'reason':'exit code 1'}}]");
 }
 END_TEST
 

@@ -106,9 +106,11 @@ static enum MHD_Result handle_request(struct MHD_Connection *connection, const c
     if (strcmp(url, "/v1/children/late/logs") == 0) return respond_late_output(connection);
     if (strcmp(url, "/v1/children/late") == 0)
         return respond(connection, 200,
-                       late_requests < 4 ? "{\"state\":\"starting\",\"epoch\":5}"
-                                         : "{\"state\":\"completed\",\"epoch\":5,"
-                                           "\"last_exit\":{\"code\":0,\"at\":\"now\"}}");
+                       late_requests < 4
+                           ? "{\"node\":\"n1\",\"epoch\":5,"
+                             "\"run\":{\"number\":1,\"state\":\"running\",\"epoch\":5}}"
+                           : "{\"epoch\":5,"
+                             "\"run\":{\"number\":1,\"state\":\"succeeded\",\"epoch\":5}}");
     const char *type = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Content-Type");
     g_autofree char *echo =
         g_strdup_printf("%s %s [%s] %s", method, url, type == NULL ? "" : type, upload->body->str);

@@ -38,12 +38,12 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread',"
         "'same_node_as':null,'bind_to_data':null},"
-        "'partition':'fence','retain_ms':3600000,'channel':false,"
+        "'partition':'fence','retain_ms':null,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':null,"
         "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
-        "'stop_delay_ms':0}");
+        "'stop_delay_ms':0,'time_limit_ms':null,'retries':0,'keep_runs':10}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST

@@ -28,7 +28,7 @@ START_TEST(defaults_do_not_count)
         "'within_ms':60000},'ready':{'type':'exec','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'strategy':'spread'},"
-        "'partition':'fence','retain_ms':3600000,'channel':false,"
+        "'partition':'fence','retries':0,'keep_runs':10,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':{},"
         "'logs':{'max_bytes':10485760,'keep':5}}");
     expect_same_form("{'name':'web','command':['a'],'health':{'port':'80'}}",
@@ -189,6 +189,9 @@ static const struct decision {
     {"placement.bind_to_data", "", "'placement':{'bind_to_data':false}", false},
     {"partition", "", "'partition':'hold'", true}, /* its keeper is told at the start */
     {"retain_ms", "", "'retain_ms':1", false},
+    {"time_limit_ms", "'restart':'temporary'", "'restart':'temporary','time_limit_ms':1", false},
+    {"retries", "'restart':'temporary'", "'restart':'temporary','retries':1", false},
+    {"keep_runs", "", "'keep_runs':1", false},
     {"channel", "", "'channel':true", true},
     {"handoff_timeout_ms", "'channel':true", "'channel':true,'handoff_timeout_ms':1", false},
     {"limits.memory_bytes", "", "'limits':{'memory_bytes':1048576}", true},

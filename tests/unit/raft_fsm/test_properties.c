@@ -84,6 +84,10 @@ static Brood__Command *random_put(GRand *random, const char *name)
     if (g_rand_int_range(random, 0, 4) == 0) {
         command->put_child->spec->has_restart = true;
         command->put_child->spec->restart = (Brood__RestartPolicy)g_rand_int_range(random, 0, 3);
+        MESSAGE_SET(command->put_child, begins_run, g_rand_int_range(random, 0, 3) == 0);
+        MESSAGE_SET(command->put_child->spec, keep_runs, 2);
+        if (command->put_child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+            MESSAGE_SET(command->put_child->spec, retries, 1);
     }
     if (g_rand_int_range(random, 0, 3) == 0) {
         command->put_child->spec->n_groups = 1;
@@ -126,6 +130,8 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
         char node[4];
         g_snprintf(node, sizeof node, "n%d", g_rand_int_range(random, 1, 5));
         Brood__ChildRequest__Kind kind = (Brood__ChildRequest__Kind)g_rand_int_range(random, 0, 6);
+        if (kind == BROOD__CHILD_REQUEST__KIND__SIGNAL && g_rand_boolean(random))
+            kind = BROOD__CHILD_REQUEST__KIND__DISMISS;
         Brood__Command *command = child_request(name, kind, g_rand_boolean(random) ? node : NULL);
         MESSAGE_SET(command->child_request, rebind, g_rand_boolean(random));
         return command;

@@ -64,6 +64,7 @@ def furnish(api, cluster):
         10 * cluster.slow,
     )
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
+    api("beginRun", 201, NOWHERE | {"restart": "temporary"})
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
     ids = {
@@ -121,7 +122,7 @@ def refusals_that_all_share(api):
         if (
             "404" in operation.responses
             and operation.arguments
-            and operation.id not in ("putChild", "pushBlob")
+            and operation.id not in ("putChild", "beginRun", "pushBlob")
         ):
             api(operation.id, 404, **{name: ABSENT[name] for name in operation.arguments})
         if "304" in operation.responses:
@@ -305,6 +306,11 @@ def children(api):
         exercise(api, name, 200, **RUNNING)
     api("moveChild", 409, {})
     api("putChild", 404, SLEEP | {"supervisor": "nobody"})
+    api("beginRun", 409, NOWHERE | {"restart": "temporary"})
+    api("stopChild", 200, name="backup")
+    api("beginRun", 404, SLEEP | {"restart": "temporary", "supervisor": "nobody"})
+    exercise(api, "beginRun", 200)
+    exercise(api, "dismissFailure", 200)
     exercise(api, "createChild", 201)
     api("createChild", 409)
     for name in ("startChild", "moveChild", "putChild", "restartChild"):
@@ -321,7 +327,7 @@ def removals(api):
     for name in ("stopChild", "deleteChild"):
         api(name, 504, name="stubborn", wait="stopped", timeout_ms=1)
     exercise(api, "deleteSupervisor", 202)
-    for name in ("startChild", "stopChild", "restartChild", "joinGroup"):
+    for name in ("startChild", "stopChild", "restartChild", "dismissFailure", "joinGroup"):
         api(name, 409, name="stubborn")
     api("putSupervisor", 409)
     api("putChild", 409, stubborn, name="another")

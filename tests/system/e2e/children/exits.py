@@ -143,11 +143,10 @@ def a_job_that_is_run_again_runs_again(cluster):
     expect("has not ended" in done.stderr, f"it does not say why: {done.stderr}")
     expect_equal(lines_of(runs), 4, "runs at the end")
     done = cluster.run(*job[:-1], f"echo run >>{runs}")
-    expect_equal(
-        done.returncode,
-        0,
-        f"exit code of another command while it still runs: {done.stdout}{done.stderr}",
-    )
+    expect_equal(done.returncode, 4, f"exit code of another command: {done.stdout}{done.stderr}")
+    cluster.run("stop", "backup")
+    done = cluster.run(*job[:-1], f"echo run >>{runs}")
+    expect_equal(done.returncode, 0, f"exit code after a stop: {done.stdout}{done.stderr}")
     expect_equal(lines_of(runs), 5, "runs with that of the other command")
 
 

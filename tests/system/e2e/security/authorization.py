@@ -29,7 +29,7 @@ ALLOWED = {
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
         GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
-        GET services/{name}, GET services/{name}/revisions""",
+        GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs""",
     "read operate admin": "GET /metrics, GET blobs",
     "elsewhere here admin": "PUT blobs/{sha256}",
     "operate here admin": """
@@ -37,7 +37,8 @@ ALLOWED = {
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
         POST children/{name}/signal, POST groups/{group}/messages, POST groups/{group}/call,
         POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
-        POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload""",
+        POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
+        POST children/{name}/dismiss""",
     "operate admin": "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
@@ -46,7 +47,8 @@ ALLOWED = {
         POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
         POST deployments/{id}/rollback, POST deployments/{id}/promote,
         POST deployments/{id}/restore, POST children/{name}/rollback, PATCH services/{name},
-        DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback""",
+        DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
+        POST children/{name}/runs""",
     "admin": """
         PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
@@ -115,6 +117,7 @@ def example(route, operation, names):
     )
     own = {
         "PUT /v1/children/web": dict(SPEC, supervisor="shop"),
+        "POST /v1/children/web/runs": dict(SPEC, supervisor="shop", restart="temporary"),
         "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
         "POST /v1/apply": {"supervisor": "shop", "children": [dict(SPEC, name="new")]},
     }

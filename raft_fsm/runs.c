@@ -1,0 +1,339 @@
+#include "raft_fsm/runs.h"
+#include "base/message.h"
+#include "model/json/json.h"
+#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/data_locations.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------ queries */
+
+static bool is_open(const Brood__Run *run)
+{
+    return run->state == RUN(PENDING) || run->state == RUN(RUNNING);
+}
+
+static bool is_omission(const Brood__Run *run)
+{
+    return run->state == RUN(SKIPPED) || run->state == RUN(MISSED);
+}
+
+/* Position 0 is the current run. */
+static Brood__Run *find_open(const struct child_record *child, unsigned position)
+{
+    for (size_t i = 0; i < child->rare->n_runs; i++)
+        if (is_open(child->rare->runs[i]) && position-- == 0) return child->rare->runs[i];
+    return NULL;
+}
+
+const Brood__Run *child_current_run(const struct child_record *child)
+{
+    return find_open(child, 0);
+}
+
+const Brood__Run *child_queued_run(const struct child_record *child)
+{
+    return find_open(child, 1);
+}
+
+const Brood__Run *child_run(const struct child_record *child, uint64_t number)
+{
+    for (size_t i = 0; i < child->rare->n_runs; i++)
+        if (child->rare->runs[i]->number == number) return child->rare->runs[i];
+    return NULL;
+}
+
+const Brood__Run *child_newest_run(const struct child_record *child)
+{
+    for (size_t i = child->rare->n_runs; i > 0; i--)
+        if (!is_omission(child->rare->runs[i - 1])) return child->rare->runs[i - 1];
+    return NULL;
+}
+
+bool spec_is_job(const struct spec *spec)
+{
+    return spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+}
+
+bool child_is_left_to_finish(const struct child_record *child)
+{
+    return child->node != NULL && !child->want_down && spec_is_job(child_assigned_spec(child)) &&
+           !child_awaits_data(child);
+}
+
+const char *runs_check_invariants(const struct child_record *child)
+{
+    const Brood__ChildRare *rare = child->rare;
+    if (find_open(child, 2) != NULL) return "a child has more than one queued run";
+    if (rare->failed_run != 0 && child_run(child, rare->failed_run) == NULL)
+        return "a child has lost its failed run";
+    for (size_t i = 0; i < rare->n_runs; i++) {
+        const Brood__Run *run = rare->runs[i];
+        if (run->number <= (i > 0 ? rare->runs[i - 1]->number : 0))
+            return "the runs of a child are out of order";
+        if (run->state == RUN(RUNNING) && (child->node == NULL || run->epoch != child->epoch))
+            return "a run is running without an assignment";
+    }
+    return NULL;
+}
+
+/* ------------------------------------------------------------------ records */
+
+static Brood__Run *last_record(const struct child_record *child)
+{
+    return child->rare->n_runs > 0 ? child->rare->runs[child->rare->n_runs - 1] : NULL;
+}
+
+static Brood__Run *add_run(const struct state *state, struct child_record *next, uint64_t due_at_ms)
+{
+    Brood__ChildRare *rare = next->rare;
+    Brood__Run *run = message_new(&brood__run__descriptor);
+    run->number = rare->n_runs > 0 ? last_record(next)->number + 1 : 1;
+    run->state = RUN(PENDING);
+    run->create_index = state->revision;
+    if (due_at_ms != 0) MESSAGE_SET(run, due_at, due_at_ms);
+    rare->runs = g_renew(Brood__Run *, rare->runs, rare->n_runs + 1);
+    rare->runs[rare->n_runs++] = run;
+    return run;
+}
+
+static void set_reason(Brood__Run *run, const char *reason)
+{
+    if (run->reason == brood__run__reason__default_value) run->reason = NULL; /* it is static */
+    string_set(&run->reason, reason);
+}
+
+/* Drops the oldest ended runs beyond keep_runs. The open failure stays, and so does the last run
+ * that was executed: a client may be about to read its outcome. */
+static void trim(struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    const Brood__Run *executed = NULL;
+    size_t ended = 0, kept = 0;
+    for (size_t i = 0; i < rare->n_runs; i++) {
+        if (is_open(rare->runs[i])) continue;
+        ended += 1;
+        if (!is_omission(rare->runs[i])) executed = rare->runs[i];
+    }
+    for (size_t i = 0; i < rare->n_runs; i++) {
+        Brood__Run *run = rare->runs[i];
+        bool is_old = !is_open(run) && ended-- > next->spec->keep_runs;
+        if (is_old && run != executed && run->number != rare->failed_run) message_free(run);
+        else rare->runs[kept++] = run;
+    }
+    rare->n_runs = kept;
+}
+
+void runs_clear(struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    while (rare->n_runs > 0)
+        message_free(rare->runs[--rare->n_runs]);
+    g_clear_pointer(&rare->runs, g_free);
+    rare->failed_run = rare->succeeded_at_ms = 0;
+}
+
+static void end_run(const struct state *state, struct child_record *next, Brood__Run *run,
+                    Brood__Run__State outcome, const char *reason)
+{
+    /* The node's clock has also given started_at, and its report may have been delayed. */
+    bool has_exited = run->state == RUN(RUNNING) && run->exit != NULL;
+    MESSAGE_SET(run, ended_at, has_exited ? run->exit->at : state->at_ms);
+    run->state = outcome;
+    set_reason(run, reason);
+    run->has_failure =
+        outcome == RUN(FAILED) && next->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+    run->failure = run->has_failure ? next->failure : BROOD__CHILD_STATUS__FAILURE__NONE;
+    if (outcome == RUN(FAILED) && spec_is_job(next->spec)) next->rare->failed_run = run->number;
+    if (outcome != RUN(SUCCEEDED)) return;
+    next->rare->failed_run = 0;
+    next->rare->succeeded_at_ms = run->ended_at;
+}
+
+/* For an outcome that no event of the child's own state shows. */
+static void announce(struct state *state, const struct child_record *next, const Brood__Run *run)
+{
+    g_autofree char *text =
+        g_strdup_printf("run %" G_GUINT64_FORMAT " %s%s%s", run->number,
+                        json_enum_name(&brood__run__state__descriptor, (int)run->state),
+                        run->reason[0] != '\0' ? ": " : "", run->reason);
+    state_note_child(state, next, "run_ended", text);
+}
+
+/* ----------------------------------------------------------------- requests */
+
+static void make_pending(struct child_record *next)
+{
+    child_set_idle(next, BROOD__CHILD_STATE__PENDING);
+    next->rare->stopped_by_supervisor = false;
+}
+
+void run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms)
+{
+    g_assert(next->spec->restart != BROOD__RESTART_POLICY__PERMANENT);
+    g_assert(next->desired == BROOD__DESIRED__DESIRED_RUNNING && child_queued_run(next) == NULL);
+    if (child_current_run(next) == NULL && next->node == NULL) make_pending(next);
+    add_run(state, next, due_at_ms);
+}
+
+void run_omit(struct state *state, struct child_record *next, const struct omission *omission)
+{
+    Brood__Run *run = last_record(next);
+    if (run == NULL || run->state != omission->state || strcmp(run->reason, omission->reason) != 0)
+        run = add_run(state, next, omission->first_due_at_ms);
+    MESSAGE_SET(run, due_count, run->due_count + omission->count);
+    MESSAGE_SET(run, last_due_at, omission->last_due_at_ms);
+    end_run(state, next, run, omission->state, omission->reason);
+    announce(state, next, run);
+}
+
+void run_replace(struct state *state, struct child_record *next, const char *reason)
+{
+    g_assert(child_queued_run(next) != NULL);
+    Brood__Run *run = find_open(next, 0);
+    if (run->state == RUN(PENDING)) {
+        end_run(state, next, run, RUN(STOPPED), reason);
+        announce(state, next, run);
+        if (next->node == NULL) make_pending(next);
+    } else if (!next->want_down) {
+        shared_string_set(&next->reason, reason);
+        child_want_down(state, next, -1);
+    }
+}
+
+void run_begin_after_stop(struct state *state, struct child_record *next)
+{
+    const Brood__Run *run = child_current_run(next);
+    if (next->want_down && child_wants_to_run(next) && run != NULL && run->state == RUN(RUNNING) &&
+        next->spec->restart != BROOD__RESTART_POLICY__PERMANENT && child_queued_run(next) == NULL)
+        run_begin(state, next, 0);
+}
+
+void run_follow_new_program(struct state *state, struct child_record *next)
+{
+    const Brood__Run *run = child_current_run(next);
+    if (run == NULL || next->spec->restart == BROOD__RESTART_POLICY__PERMANENT) return;
+    if (next->node != NULL) {
+        run_begin_after_stop(state, next);
+    } else if (!run->has_due_at && child_wants_to_run(next)) {
+        if (child_queued_run(next) == NULL) run_begin(state, next, 0);
+        run_replace(state, next, REASON_UPDATED);
+    }
+}
+
+void run_interrupt(struct child_record *next)
+{
+    Brood__Run *run = find_open(next, 0);
+    if (run != NULL && run->state == RUN(RUNNING))
+        MESSAGE_SET(run, failure, BROOD__CHILD_STATUS__FAILURE__INTERRUPTED);
+}
+
+bool run_is_interrupted(const struct child_record *child)
+{
+    const Brood__Run *run = child_current_run(child);
+    return run != NULL && run->state == RUN(RUNNING) && run->has_failure;
+}
+
+/* -------------------------------------------------------- following the child */
+
+void run_note_status(struct child_record *next, const Brood__ChildStatus *status)
+{
+    Brood__Run *run = find_open(next, 0);
+    if (run == NULL || run->state != RUN(RUNNING)) return;
+    if (status->has_started_at && !run->has_started_at)
+        MESSAGE_SET(run, started_at, status->started_at);
+    if (status->last_exit == NULL) return;
+    message_free(run->exit);
+    run->exit = message_copy(&status->last_exit->base);
+}
+
+static void begin_attempt(const struct child_record *next, Brood__Run *run)
+{
+    run->state = RUN(RUNNING);
+    run->attempts += 1;
+    set_reason(run, "");
+    string_set(&run->node, next->node);
+    MESSAGE_SET(run, epoch, next->epoch);
+    MESSAGE_SET(run, generation, next->assigned_generation);
+    g_clear_pointer(&run->exit, message_free);
+    run->has_failure = false;
+}
+
+/* A job with a newer spec is not retried, because the spec of this run is gone. */
+static bool may_retry(const struct child_record *old, const struct child_record *next,
+                      const Brood__Run *run)
+{
+    return next->state == BROOD__CHILD_STATE__FAILED && run->attempts <= next->spec->retries &&
+           old->assigned_generation == old->generation && old->rare->given_up == NULL &&
+           next->rare->turn == TURN(NONE);
+}
+
+static void await_retry(const struct state *state, struct child_record *next, const Brood__Run *run)
+{
+    g_autofree char *reason = g_strdup_printf("attempt %u of %u has failed: %s", run->attempts,
+                                              next->spec->retries + 1, next->reason);
+    shared_string_set(&next->reason, reason);
+    next->state = BROOD__CHILD_STATE__BACKOFF;
+    next->rare->ended_at_ms = 0;
+    next->rare->restart_at_ms = next->rare->not_before_ms =
+        state->stamp_ms + child_retry_wait_ms(next, run->attempts);
+}
+
+static void end_with_child(const struct state *state, struct child_record *next, Brood__Run *run)
+{
+    end_run(state, next, run,
+            next->state == BROOD__CHILD_STATE__COMPLETED ? RUN(SUCCEEDED)
+            : next->state == BROOD__CHILD_STATE__FAILED  ? RUN(FAILED)
+                                                         : RUN(STOPPED),
+            next->reason);
+}
+
+void run_end_attempt(struct state *state, const struct child_record *old, struct child_record *next,
+                     const Brood__ChildStatus *status)
+{
+    Brood__Run *run = find_open(next, 0);
+    if (run == NULL || run->state != RUN(RUNNING)) return;
+    bool is_job = spec_is_job(child_assigned_spec(old));
+    bool is_replaced = old->want_down && (is_job || child_queued_run(next) != NULL);
+    if (may_retry(old, next, run)) {
+        await_retry(state, next, run);
+        run->state = RUN(PENDING);
+        set_reason(run, next->reason);
+        return;
+    }
+    if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED) {
+        end_run(state, next, run, RUN(SUCCEEDED), next->reported_reason); /* before any stop */
+    } else if (!child_wants_to_run(next)) {
+        end_with_child(state, next, run);
+    } else if (is_replaced) {
+        end_run(state, next, run, RUN(STOPPED), old->reason);
+    } else {
+        run->state = RUN(PENDING); /* a transient child is placed again */
+        return;
+    }
+    bool has_successor = child_queued_run(next) != NULL || old->prefetch != NULL;
+    if (has_successor && next->rare->ended_at_ms != 0 && !next->rare->stopped_by_supervisor &&
+        next->desired == BROOD__DESIRED__DESIRED_RUNNING)
+        make_pending(next);
+    if (child_wants_to_run(next)) announce(state, next, run);
+}
+
+void runs_follow_child(const struct state *state, struct child_record *next)
+{
+    bool has_runs = child_assigned_spec(next)->restart != BROOD__RESTART_POLICY__PERMANENT;
+    Brood__Run *run;
+    if (!has_runs) {
+        while ((run = find_open(next, 0)) != NULL)
+            end_run(state, next, run, RUN(STOPPED), "the child has become permanent");
+    } else if (child_wants_to_run(next)) {
+        if ((run = find_open(next, 0)) == NULL) run = add_run(state, next, 0);
+        if (run->state == RUN(PENDING) && next->node != NULL && !next->want_down)
+            begin_attempt(next, run);
+    } else if (next->node == NULL) {
+        while ((run = find_open(next, 0)) != NULL)
+            end_run(state, next, run,
+                    next->state == BROOD__CHILD_STATE__FAILED ? RUN(FAILED) : RUN(STOPPED),
+                    next->reason);
+    }
+    if (!spec_is_job(next->spec)) next->rare->failed_run = 0;
+    trim(next);
+}

@@ -1,0 +1,231 @@
+/* The runs of a job, and what has to wait for them. */
+#include "base/message.h"
+#include "model/json/json.h"
+#include "raft_fsm/runs.h"
+#include "tests/unit/raft_fsm/rollout_rig.h"
+
+#define ASK(kind) DO(child_request("job", BROOD__CHILD_REQUEST__KIND__##kind, NULL))
+#define END(how) DO(report(state, "job", BROOD__CHILD_STATE__##how, true))
+#define EXPECT_RUNS(text) ck_assert_str_eq(runs(), text)
+
+static const struct child_record *job(void)
+{
+    return state_child(state, "job");
+}
+
+/* "1/failed 2/running". Static. */
+static const char *runs(void)
+{
+    static char text[256];
+    g_autoptr(GString) all = g_string_new(NULL);
+    for (size_t i = 0; i < job()->rare->n_runs; i++) {
+        const Brood__Run *run = job()->rare->runs[i];
+        g_string_append_printf(all, "%s%u/%s", i > 0 ? " " : "", (unsigned)run->number,
+                               json_enum_name(&brood__run__state__descriptor, (int)run->state));
+    }
+    g_strlcpy(text, all->str, sizeof text);
+    return text;
+}
+
+static Brood__Command *run_job(const char *program, uint32_t retries)
+{
+    Brood__Command *command = put_child("job", program);
+    Brood__ChildSpec *spec = command->put_child->spec;
+    MESSAGE_SET(command->put_child, begins_run, true);
+    MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
+    MESSAGE_SET(spec, retries, retries);
+    MESSAGE_SET(spec, keep_runs, 2);
+    return command;
+}
+
+static void begin_attempt(void)
+{
+    DO(assign(state, "job", "n1"));
+    DO(report(state, "job", BROOD__CHILD_STATE__RUNNING, false));
+}
+
+static Brood__Command *migration(int number)
+{
+    return apply_manifest("{'supervisor':'db','update':{},'children':["
+                          "{'name':'job','restart':'temporary','command':['%d']}]}",
+                          number);
+}
+
+static Brood__Command *drain(bool force)
+{
+    Brood__Command *command = node_change("n1", BROOD__NODE_CHANGE__KIND__DRAIN);
+    MESSAGE_SET(command->node_change, force, force);
+    return command;
+}
+
+START_TEST(a_second_run_is_refused_and_changes_nothing)
+{
+    DO(run_job("a", 0));
+    ck_assert_int_eq(ask(run_job("a", 0)), FAULT_CONFLICT);
+    DO(run_job("b", 0));
+    EXPECT_RUNS("1/stopped 2/pending");
+    begin_attempt();
+    ck_assert_int_eq(ask(run_job("c", 0)), FAULT_CONFLICT);
+    ck_assert_uint_eq(job()->generation, 2);
+    END(COMPLETED);
+    ck_assert_str_eq(child_run(job(), 2)->node, "n1");
+    DO(run_job("b", 0));
+    EXPECT_RUNS("1/stopped 2/succeeded 3/pending");
+}
+END_TEST
+
+START_TEST(a_failure_is_kept_until_a_success_or_a_dismissal)
+{
+    DO(run_job("a", 0));
+    begin_attempt();
+    END(FAILED);
+    for (int i = 0; i < 3; i++) {
+        ASK(START);
+        ASK(STOP);
+    }
+    EXPECT_RUNS("1/failed 3/stopped 4/stopped");
+    ck_assert_uint_eq(job()->rare->failed_run, 1);
+    ASK(DISMISS);
+    EXPECT_RUNS("3/stopped 4/stopped");
+    DO(run_job("a", 0));
+    begin_attempt();
+    END(FAILED);
+    ck_assert_uint_eq(job()->rare->failed_run, 5);
+    ASK(START);
+    begin_attempt();
+    END(COMPLETED);
+    ck_assert_uint_eq(job()->rare->failed_run, 0);
+}
+END_TEST
+
+START_TEST(retries_are_bounded_and_belong_to_one_run)
+{
+    DO(run_job("a", 2));
+    for (int i = 0; i < 2; i++) {
+        begin_attempt();
+        END(FAILED);
+        EXPECT_RUNS("1/pending");
+        ck_assert(job()->state == BROOD__CHILD_STATE__BACKOFF && job()->rare->failed_run == 0);
+    }
+    begin_attempt();
+    END(FAILED);
+    EXPECT_RUNS("1/failed");
+    ck_assert_uint_eq(child_run(job(), 1)->attempts, 3);
+}
+END_TEST
+
+START_TEST(a_lost_attempt_is_retried_but_a_stopped_one_is_not)
+{
+    DO(run_job("a", 5));
+    begin_attempt();
+    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
+    EXPECT_RUNS("1/pending");
+    DO(register_node("n1", "n1", "boot"));
+    begin_attempt();
+    ASK(STOP);
+    END(STOPPED);
+    EXPECT_RUNS("1/stopped");
+}
+END_TEST
+
+START_TEST(a_restart_is_another_run)
+{
+    DO(run_job("a", 0));
+    begin_attempt();
+    ASK(RESTART);
+    ASK(RESTART);
+    EXPECT_RUNS("1/running 2/pending");
+    END(STOPPED);
+    begin_attempt();
+    EXPECT_RUNS("1/stopped 2/running");
+}
+END_TEST
+
+START_TEST(a_newer_migration_waits_and_an_unchanged_one_is_not_repeated)
+{
+    DO(migration(1));
+    begin_attempt();
+    DO(migration(2));
+    DO(migration(3));
+    ck_assert(!job()->want_down && job()->assigned_generation == 1);
+    if (_i == 0) END(COMPLETED);
+    else END(FAILED);
+    EXPECT("running: 3/starting");
+    begin_attempt();
+    END(COMPLETED);
+    EXPECT("succeeded: 3/done");
+    DO(migration(3));
+    EXPECT_RUNS(_i == 0 ? "1/succeeded 2/succeeded" : "1/failed 2/succeeded");
+    ck_assert_uint_eq(child_run(job(), 2)->generation, 3);
+}
+END_TEST
+
+START_TEST(a_return_to_the_running_spec_adds_no_run)
+{
+    DO(migration(1));
+    begin_attempt();
+    DO(migration(2));
+    DO(migration(1));
+    END(COMPLETED);
+    EXPECT("succeeded: 1/done");
+    EXPECT_RUNS("1/succeeded");
+}
+END_TEST
+
+START_TEST(a_stopped_job_never_counts_as_done)
+{
+    DO(migration(1));
+    begin_attempt();
+    if (_i == 0) END(COMPLETED);
+    ASK(STOP);
+    if (_i == 1) END(STOPPED);
+    for (int again = 0; again < 2; again++) {
+        DO(migration(2));
+        ck_assert(state_deployment(state, current)->head->state != DEPLOYMENT(SUCCEEDED));
+        ck_assert_uint_eq(state_deployment(state, current)->head->n_failing, 1);
+    }
+}
+END_TEST
+
+START_TEST(a_drain_waits_for_a_job)
+{
+    DO(run_job("a", 0));
+    begin_attempt();
+    DO(drain(false));
+    ck_assert(!job()->want_down && job()->rare->move_waits);
+    END(COMPLETED);
+    EXPECT_RUNS("1/succeeded");
+}
+END_TEST
+
+START_TEST(a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain)
+{
+    DO(run_job("a", 0));
+    begin_attempt();
+    DO(drain(true));
+    ck_assert(job()->want_down);
+    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__UNDRAIN));
+    END(STOPPED);
+    EXPECT_RUNS("1/failed");
+    ck_assert(child_run(job(), 1)->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED);
+}
+END_TEST
+
+Suite *suite_runs(void)
+{
+    Suite *suite = suite_create("runs");
+    TCase *tests = tcase_create("runs");
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, a_second_run_is_refused_and_changes_nothing);
+    tcase_add_test(tests, a_failure_is_kept_until_a_success_or_a_dismissal);
+    tcase_add_test(tests, retries_are_bounded_and_belong_to_one_run);
+    tcase_add_test(tests, a_lost_attempt_is_retried_but_a_stopped_one_is_not);
+    tcase_add_test(tests, a_restart_is_another_run);
+    tcase_add_loop_test(tests, a_newer_migration_waits_and_an_unchanged_one_is_not_repeated, 0, 2);
+    tcase_add_test(tests, a_return_to_the_running_spec_adds_no_run);
+    tcase_add_loop_test(tests, a_stopped_job_never_counts_as_done, 0, 2);
+    tcase_add_test(tests, a_drain_waits_for_a_job);
+    tcase_add_test(tests, a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
