@@ -32,6 +32,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/rollback.c \
 	cli/commands/run.c \
 	cli/commands/runs.c \
+	cli/commands/schedules.c \
 	cli/commands/secret.c \
 	cli/commands/services.c \
 	cli/commands/status.c \

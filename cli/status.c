@@ -83,6 +83,9 @@ static const struct {
      "if this cluster is new by mistake, mount the servers' data directories and restart them; "
      "otherwise see 'brood agent status' on that node"},
     {"agent_waits", "look at that node's disk, and at its agent's log"},
+    {"schedule_error", "install tzdata on every server; 'brood show JOB' has the error"},
+    {"schedules_ahead",
+     "correct the servers' clocks; then wait, or remove those jobs and create them again"},
 };
 
 static void judge_alarm(cJSON *status, const Brood__Alarm *alarm, const char *subject)

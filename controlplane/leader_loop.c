@@ -3,8 +3,10 @@
 #include "base/log/trace.h"
 #include "base/message.h"
 #include "base/random.h"
+#include "base/time_zone.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/drain_deadlines.h"
+#include "controlplane/decide/due_times.h"
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/rebalance.h"
@@ -14,6 +16,7 @@
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
 #include "model/lease_terms.h"
+#include "raft_fsm/schedules.h"
 
 #define POLL_MS 100          /* between two ticks */
 #define ROUND_MS 10          /* of decisions in one turn: elections and renewals wait behind them */
@@ -36,6 +39,7 @@ struct leader_loop {
     bool witnesses_changing;        /* at the last tick */
     Brood__PutCluster *new_cluster; /* all but its id */
     uv_timer_t timer;
+    uv_timer_t due_timer; /* for a due time that comes before the next tick */
     bool leads;
     uint64_t term;           /* in which it leads */
     uint64_t event_position; /* of the next event to read */
@@ -43,7 +47,7 @@ struct leader_loop {
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
-        terms_in_flight;
+        terms_in_flight, schedules_in_flight;
     uint64_t wall_ms;       /* at the last tick */
     uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t held_until_ms; /* moves, as last published */
@@ -382,10 +386,33 @@ static void propose_reasons(struct leader_loop *loop)
     propose_all(loop, commands, &loop->in_flight);
 }
 
+static void on_due(uv_timer_t *timer)
+{
+    (void)timer; /* the turn that follows does the work */
+}
+
+/* The wall clock is read in every turn, and so at every tick: a step of it is noticed by then. */
+static void advance_schedules(struct leader_loop *loop)
+{
+    const struct state *state = shared_state_peek(loop->state);
+    uint64_t wake_ms = state_schedules_wake_at_ms(state);
+    if (wake_ms == UINT64_MAX || loop->refused || loop->schedules_in_flight > 0) return;
+    uint64_t now_ms = clock_wall_ms();
+    if (wake_ms <= now_ms) {
+        GPtrArray *commands = g_ptr_array_new();
+        due_times_step(state, now_ms, time_zone_load, commands);
+        propose_all(loop, commands, &loop->schedules_in_flight);
+    } else if (wake_ms - now_ms <= POLL_MS) {
+        uv_update_time(loop->due_timer.loop);
+        uv_timer_start(&loop->due_timer, on_due, wake_ms - now_ms, 0);
+    }
+}
+
 void leader_loop_turn(struct leader_loop *loop)
 {
     if (!loop->leads) return;
     read_events(loop);
+    advance_schedules(loop);
     if (loop->refused || loop->in_flight > 0) return;
     if (loop->rebuild || reconciler_has_work(loop->reconciler)) run_round(loop);
     bool is_idle = loop->in_flight == 0 && !reconciler_has_work(loop->reconciler);
@@ -489,6 +516,7 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
     loop->rollouts = rollout_timers_new();
     uv_timer_init(uv, &loop->timer);
     loop->timer.data = loop;
+    uv_timer_init(uv, &loop->due_timer);
     return loop;
 }
 
@@ -516,6 +544,7 @@ void leader_loop_close(struct leader_loop *loop)
 {
     loop->leads = false;
     uv_close((uv_handle_t *)&loop->timer, NULL);
+    uv_close((uv_handle_t *)&loop->due_timer, NULL);
 }
 
 void leader_loop_free(struct leader_loop *loop)

@@ -33,6 +33,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/commands.c controlplane/decide/commands.h \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \
 	controlplane/decide/drain_deadlines.c controlplane/decide/drain_deadlines.h \
+	controlplane/decide/due_times.c controlplane/decide/due_times.h \
 	controlplane/decide/leases.c controlplane/decide/leases.h \
 	controlplane/decide/membership.c controlplane/decide/membership.h \
 	controlplane/decide/name_leases.c controlplane/decide/name_leases.h \

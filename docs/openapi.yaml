@@ -1000,6 +1000,87 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/trigger:
+    post:
+      operationId: triggerChild
+      tags: ["children"]
+      summary: "Run a scheduled job now"
+      description: "Begins a run without a due time, also while the schedule is paused. The child’s `run` in the response is that run."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The child"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child has no schedule or is stopped, or its overlap policy allows no further run at present"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/pause:
+    post:
+      operationId: pauseChild
+      tags: ["children"]
+      summary: "Pause the schedule of a job"
+      description: "A run in progress continues. Due times are recorded as skipped until the schedule is resumed."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The child"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child has no schedule"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/resume:
+    post:
+      operationId: resumeChild
+      tags: ["children"]
+      summary: "Resume the schedule of a job"
+      description: "The job runs again at its next due time."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      responses:
+        "200":
+          description: "The child"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The child has no schedule"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/rollback:
     post:
       operationId: rollbackChild
@@ -2875,7 +2956,7 @@ paths:
       operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
-      description: "Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed."
+      description: "Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed. Each job with a schedule has the metrics brood_job_* of docs/schedules.md."
       parameters:
         - name: children
           in: query
@@ -3082,8 +3163,8 @@ components:
         failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
     ChildState:
       type: string
-      description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node’s lease has expired; unknown: its node is silent. Every state other than running has a reason."
-      enum: ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown"]
+      description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node’s lease has expired; unknown: its node is silent; scheduled: it has a schedule, and has not run since it was created or started. Every state other than running has a reason."
+      enum: ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled"]
     Hook:
       type: "object"
       required: ["command"]
@@ -3118,6 +3199,7 @@ components:
         reload: {"type": "object", "description": "How the child is reloaded", "nullable": true, "additionalProperties": false, "properties": {"commands": {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "signal": {"type": "string", "description": "Then sent to the main process", "nullable": true}, "config_version": {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}}}
         stop_mode: {"type": "string", "description": "Who gets stop_signal first", "enum": ["main", "all"], "default": "main"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "default": "permanent"}
+        schedule: {"type": "object", "nullable": true, "additionalProperties": false, "description": "Makes the child a job that runs at these times (docs/schedules.md). It has either cron or every_ms", "properties": {"cron": {"type": "string", "nullable": true, "description": "Five fields, or a name such as @daily", "example": "30 2 * * *"}, "every_ms": {"type": "integer", "nullable": true, "description": "It is due at each multiple of this since 1970", "minimum": 1000, "maximum": 31622400000}, "time_zone": {"type": "string", "description": "Of cron", "default": "UTC"}, "overlap": {"type": "string", "description": "What happens at a due time while the previous run has not ended", "enum": ["skip", "queue", "replace"], "default": "skip"}, "missed": {"type": "string", "description": "What happens to due times that have passed without a leader", "enum": ["run_once", "skip"], "default": "run_once"}, "missed_deadline_ms": {"type": "integer", "description": "How late a run may be started", "minimum": 1000, "maximum": 31622400000, "default": 86400000}}}
         success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer"}}
         success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
         shutdown_ms: {"type": "integer", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "default": 5000}
@@ -3178,6 +3260,7 @@ components:
         failed_run: {"nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest failed run of a job, until a later one succeeds or it is dismissed"}
         succeeded_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When a run last succeeded"}
         binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "It should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
+        schedule: {"type": "object", "nullable": true, "description": "The progress of its schedule; null if it has none", "properties": {"next_due_at": {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it"}, "last_due_at": {"type": "string", "format": "date-time", "nullable": true}, "paused": {"type": "boolean"}, "error": {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times"}, "started": {"type": "integer", "description": "Due times that have started a run"}, "skipped": {"type": "integer"}, "missed": {"type": "integer"}}}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is not heard"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
@@ -3431,7 +3514,7 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
         warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
         max_outage_ms: {"type": "integer", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "properties": {"duration_ms": {"type": "integer"}, "ends_at": {"type": "string", "format": "date-time"}}}

@@ -11,6 +11,7 @@
 #include "http/render.h"
 #include "http/response.h"
 #include "raft_fsm/runs.h"
+#include "raft_fsm/schedules.h"
 
 #include <string.h>
 #include <time.h>
@@ -141,7 +142,7 @@ static void append_state(GString *out, struct request *request)
     g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) warnings = g_hash_table_new(g_str_hash, g_str_equal);
     struct tally tally = {.nodes = nodes};
-    size_t children[BROOD__CHILD_STATE__UNKNOWN + 1];
+    size_t children[CHILD_STATES];
 
     tally.state = request_read_lock(request);
     state_child_counts(tally.state, children, G_N_ELEMENTS(children));
@@ -163,7 +164,7 @@ static void append_state(GString *out, struct request *request)
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
                  request->shown_index);
     append_head(out, "brood_children", "gauge", "Children by state.");
-    for (int state = 0; state <= (int)BROOD__CHILD_STATE__UNKNOWN; state++) {
+    for (int state = 0; state < CHILD_STATES; state++) {
         g_string_append_printf(out, "brood_children{state=\"%s\"} %zu\n",
                                render_child_state((Brood__ChildState)state), children[state]);
     }
@@ -372,6 +373,62 @@ static void append_services(GString *out, struct request *request)
     }
 }
 
+/* ------------------------------------------------------------------ schedules */
+
+static const struct {
+    const char *name, *type, *help;
+} schedule_metrics[] = {
+    {"brood_job_last_success_timestamp_seconds", "gauge",
+     "When a run of a scheduled job last succeeded; 0 if none has."},
+    {"brood_job_next_due_timestamp_seconds", "gauge",
+     "The next due time of a job; 0 while it is not known."},
+    {"brood_job_suspended", "gauge", "1 while a scheduled job is paused or stopped."},
+    {"brood_job_started_total", "counter", "Due times that have started a run."},
+    {"brood_job_skipped_total", "counter", "Due times that were skipped."},
+    {"brood_job_missed_total", "counter", "Due times that were missed."},
+};
+
+static bool collect_child(const struct child_record *child, void *children)
+{
+    g_ptr_array_add(children, child_ref(child));
+    return true;
+}
+
+static void write_schedule(const struct child_record *child, GString *const *lines)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    const uint64_t values[G_N_ELEMENTS(schedule_metrics)] = {
+        child->rare->succeeded_at_ms / 1000,
+        record->next_due_at / 1000,
+        record->paused || child->desired == BROOD__DESIRED__DESIRED_STOPPED,
+        record->started,
+        record->skipped,
+        record->missed};
+    for (size_t i = 0; i < G_N_ELEMENTS(schedule_metrics); i++) {
+        g_string_append_printf(
+            lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %" G_GUINT64_FORMAT "\n",
+            schedule_metrics[i].name, child->name, child->spec->supervisor, values[i]);
+    }
+}
+
+static void append_schedules(GString *out, struct request *request)
+{
+    g_autoptr(GPtrArray) jobs = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    GString *lines[G_N_ELEMENTS(schedule_metrics)];
+    state_each_scheduled(request_read_lock(request), collect_child, jobs);
+    request_read_unlock(request);
+    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
+        lines[i] = g_string_new(NULL);
+    for (guint i = 0; i < jobs->len; i++)
+        write_schedule(jobs->pdata[i], lines);
+    for (size_t i = 0; i < G_N_ELEMENTS(lines); i++) {
+        append_head(out, schedule_metrics[i].name, schedule_metrics[i].type,
+                    schedule_metrics[i].help);
+        g_string_append(out, lines[i]->str);
+        g_string_free(lines[i], TRUE);
+    }
+}
+
 /* ------------------------------------------------------------------ ?children */
 
 /* Children per hold of the read lock. */
@@ -448,6 +505,7 @@ void metrics_get(struct request *request)
     const struct server_status *status = http_thread_status(request->thread);
     append_state(out, request);
     append_services(out, request);
+    append_schedules(out, request);
     if (with_children) append_children(out, request);
     append_servers(out, request);
     append_raft(out, status);

@@ -165,6 +165,23 @@ static void fill_runs(const struct child_record *child, Brood__Child *message)
     message->succeeded_at = child->rare->succeeded_at_ms;
 }
 
+/* Returns `status`, or NULL if the child has no schedule. */
+static Brood__ScheduleStatus *fill_schedule(const struct child_record *child,
+                                            Brood__ScheduleStatus *status)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    if (record == NULL) return NULL;
+    brood__schedule_status__init(status);
+    if (record->next_due_at != 0) MESSAGE_SET(status, next_due_at, record->next_due_at);
+    if (record->last_due_at != 0) MESSAGE_SET(status, last_due_at, record->last_due_at);
+    MESSAGE_SET(status, paused, record->paused);
+    status->error = record->error;
+    MESSAGE_SET(status, started, record->started);
+    MESSAGE_SET(status, skipped, record->skipped);
+    MESSAGE_SET(status, missed, record->missed);
+    return status;
+}
+
 char *render_child_text(const struct child_record *child, const struct node_record *node,
                         size_t *size)
 {
@@ -172,6 +189,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     Brood__LastExit last_exit;
     Brood__ReloadStatus reload = reload_of(child);
     Brood__Binding binding;
+    Brood__ScheduleStatus schedule;
     struct arena arena;
     arena_begin(&arena);
     Brood__ChildSpec *spec = child_unpack_spec(child, child->spec, &arena.allocator);
@@ -228,6 +246,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     if (child->rare->reload_index != 0) message.reload = &reload;
     message.binding = fill_binding(child, &binding);
     fill_runs(child, &message);
+    message.schedule = fill_schedule(child, &schedule);
     char *text = json_encode_text(&message.base, size);
     arena_end(&arena);
     return text;
@@ -440,7 +459,7 @@ const char *render_child_state(Brood__ChildState state)
 
 int render_child_state_from_name(const char *name)
 {
-    for (int state = 0; state <= (int)BROOD__CHILD_STATE__UNKNOWN; state++)
+    for (int state = 0; state < CHILD_STATES; state++)
         if (strcmp(render_child_state((Brood__ChildState)state), name) == 0) return state;
     return -1;
 }

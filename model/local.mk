@@ -37,6 +37,7 @@ model_libmodel_a_SOURCES = \
 	model/spec/spec_helpers.c model/spec/spec_helpers.h \
 	model/spec/spec_privilege.c model/spec/spec_privilege.h \
 	model/spec/spec_runner.c \
+	model/spec/spec_schedule.c \
 	model/spec/variables.c model/spec/variables.h
 nodist_model_libmodel_a_SOURCES = model/brood.pb-c.c model/brood.pb-c.h
 # Most of the generated functions are never called: so the linker can drop them.

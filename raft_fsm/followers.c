@@ -63,6 +63,7 @@ char *state_target_absence(const struct state *state, const char *target)
         why = state_service(state, target) != NULL ? "is a service, not a child" : "does not exist";
     else if (has_endless_chain(state, child)) why = "is part of a cycle or of too long a chain";
     else if (child->state == BROOD__CHILD_STATE__COMPLETED) why = "has completed";
+    else if (child->state == BROOD__CHILD_STATE__SCHEDULED) why = "waits for its next due time";
     else if (child->state == BROOD__CHILD_STATE__FAILED) why = "has failed";
     else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) why = "is stopped";
     else if (child->node != NULL) why = "is about to be stopped or moved";

@@ -43,6 +43,9 @@ static void apply_kind(struct state *state, const Brood__Command *command,
     case KIND(ASSIGN): apply_assign(state, command->assign, result); return;
     case KIND(REPORT): apply_report(state, command->report, result); return;
     case KIND(FORGET): apply_forget(state, command->forget, result); return;
+    case KIND(ADVANCE_SCHEDULES):
+        apply_advance_schedules(state, command->advance_schedules, result);
+        return;
     case KIND(PUT_CLUSTER): apply_put_cluster(state, command->put_cluster, result); return;
     case KIND(CREATE_TOKEN): apply_create_token(state, command->create_token, result); return;
     case KIND(REVOKE_TOKEN): apply_revoke_token(state, command->revoke_token, result); return;

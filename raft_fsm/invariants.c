@@ -8,11 +8,27 @@
 #include "raft_fsm/tokens.h"
 #include <string.h>
 
+static const char *schedule_check_invariants(const struct child_record *child)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    if ((record != NULL) != child->spec->scheduled)
+        return "only one of a child's spec and its record has a schedule";
+    if (child->state == BROOD__CHILD_STATE__SCHEDULED &&
+        (record == NULL || child->node != NULL || child->rare->ended_at_ms == 0))
+        return "a child waits for a due time without a schedule, or during a run";
+    if (record != NULL && record->next_due_at != 0 &&
+        record->next_due_at <= record->handled_until_at)
+        return "the next due time of a schedule has been handled already";
+    return NULL;
+}
+
 const char *child_check_invariants(const struct child_record *child)
 {
     const char *of_runs = runs_check_invariants(child);
     if (of_runs != NULL) return of_runs;
     if (child->generation == 0) return "a child without a generation";
+    const char *broken = schedule_check_invariants(child);
+    if (broken != NULL) return broken;
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
         return "a child that is being removed is wanted to run";
     if (child->rare->given_up != NULL && child->node == NULL)
@@ -65,7 +81,8 @@ const char *child_check_invariants(const struct child_record *child)
 struct audit {
     const struct state *state;
     const char *broken;
-    size_t assigned, supervised, members, overlapping, apart, names, followers;
+    size_t assigned, supervised, members, overlapping, apart, names, followers, schedules,
+        schedule_errors;
     GHashTable *memory;
 };
 
@@ -135,6 +152,8 @@ static bool audit_child(const struct child_record *child, void *data)
     audit->supervised += 1;
     audit->overlapping += child->rare->n_overlaps > 0;
     audit->apart += child->spec->apart;
+    audit->schedules += child->spec->scheduled;
+    audit->schedule_errors += child->spec->scheduled && child->rare->schedule->error != NULL;
     if (audit->broken == NULL) audit_groups(audit, child);
     if (audit->broken == NULL) audit_placement(audit, child);
     return audit->broken == NULL;
@@ -243,6 +262,9 @@ const char *state_check_invariants(const struct state *state)
         return "more or fewer children keep apart from others than are counted";
     if (audit.followers != (size_t)g_tree_nnodes(state->followers))
         return "more or fewer children follow others than are indexed";
+    if (audit.schedules != (size_t)g_tree_nnodes(state->schedules) ||
+        audit.schedule_errors != state->schedule_errors)
+        return "more or fewer children have a schedule than are indexed";
     if (!memory_sums_equal(memory, state->memory))
         return "the memory that is committed on a node is not the sum of its children's";
     if (audit.members != groups_member_total(state->groups))

@@ -75,6 +75,8 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->retries = message->retries;
     spec->keep_runs = message->keep_runs;
     spec->channel = message->channel;
+    spec->scheduled =
+        message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
     spec->bound = spec_is_bound(message);
     spec->has_state = spec_has_state_directory(message);
     spec->level = (uint8_t)spec_level(message);
@@ -559,7 +561,7 @@ bool supervisor_is_ordered(const struct supervisor_record *supervisor)
 bool child_is_ordered_by(const struct child_record *child,
                          const struct supervisor_record *supervisor)
 {
-    return supervisor_is_ordered(supervisor) && !child->rare->surge;
+    return supervisor_is_ordered(supervisor) && !child->rare->surge && !child->spec->scheduled;
 }
 
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor)

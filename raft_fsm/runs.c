@@ -200,9 +200,20 @@ void run_replace(struct state *state, struct child_record *next, const char *rea
     }
 }
 
+void runs_cancel_waiting(struct state *state, struct child_record *next, const char *reason)
+{
+    for (size_t i = 0; i < next->rare->n_runs; i++) {
+        Brood__Run *run = next->rare->runs[i];
+        if (run->state != RUN(PENDING)) continue;
+        end_run(state, next, run, RUN(STOPPED), reason);
+        announce(state, next, run);
+    }
+}
+
 void run_begin_after_stop(struct state *state, struct child_record *next)
 {
     const Brood__Run *run = child_current_run(next);
+    if (next->spec->scheduled) return;
     if (next->want_down && child_wants_to_run(next) && run != NULL && run->state == RUN(RUNNING) &&
         next->spec->restart != BROOD__RESTART_POLICY__PERMANENT && child_queued_run(next) == NULL)
         run_begin(state, next, 0);
@@ -310,7 +321,8 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
         run->state = RUN(PENDING); /* a transient child is placed again */
         return;
     }
-    bool has_successor = child_queued_run(next) != NULL || old->prefetch != NULL;
+    bool has_successor =
+        child_current_run(next) != NULL || (old->prefetch != NULL && !next->spec->scheduled);
     if (has_successor && next->rare->ended_at_ms != 0 && !next->rare->stopped_by_supervisor &&
         next->desired == BROOD__DESIRED__DESIRED_RUNNING)
         make_pending(next);
@@ -324,6 +336,9 @@ void runs_follow_child(const struct state *state, struct child_record *next)
     if (!has_runs) {
         while ((run = find_open(next, 0)) != NULL)
             end_run(state, next, run, RUN(STOPPED), "the child has become permanent");
+    } else if (child_wants_to_run(next) && next->spec->scheduled && find_open(next, 0) == NULL) {
+        /* Whatever has made it pending, only a due time or a trigger begins a run of it. */
+        if (next->node == NULL) schedule_set_idle(state, next);
     } else if (child_wants_to_run(next)) {
         if ((run = find_open(next, 0)) == NULL) run = add_run(state, next, 0);
         if (run->state == RUN(PENDING) && next->node != NULL && !next->want_down)

@@ -5,9 +5,10 @@
  * the current one, and one that is queued behind it.
  *
  * Runs follow their child: state_store_child opens one when a child wants to run, and closes it
- * when the child has ended. So the functions below are needed only to say more than that. They edit
- * `next`, a copy from child_copy that the caller stores afterwards. Times are milliseconds since
- * 1970. Returned runs are borrowed from the record. Pure. */
+ * when the child has ended. Only for a job with a schedule does it open none. So the functions
+ * below are needed only to say more than that. They edit `next`, a copy from child_copy that the
+ * caller stores afterwards. Times are milliseconds since 1970. Returned runs are borrowed from the
+ * record. Pure. */
 #ifndef BROOD_RAFT_FSM_RUNS_H
 #define BROOD_RAFT_FSM_RUNS_H
 
@@ -48,6 +49,9 @@ void run_omit(struct state *state, struct child_record *next, const struct omiss
  * when its processes are gone. A run must be queued, and takes its place then. So to replace a run,
  * call run_begin and then this. */
 void run_replace(struct state *state, struct child_record *next, const char *reason);
+
+/* Ends the runs of a scheduled job that wait for a node, a retry or their turn, as stopped. */
+void runs_cancel_waiting(struct state *state, struct child_record *next, const char *reason);
 
 /* If the child is being stopped in order to start again, queues the run that it will start as. A
  * client learns that run from the response to its request. */

@@ -87,6 +87,7 @@ struct state *state_new(void)
     state->deployments = deployments_new();
     state->owned = g_tree_new(compare_owned);
     state->followers = followers_new();
+    state->schedules = schedules_new();
     state->touched_followers = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->memory = memory_sums_new();
     state->tokens = tokens_new();
@@ -116,6 +117,7 @@ void state_free(struct state *state)
     services_free(state->services);
     g_tree_unref(state->owned);
     g_tree_unref(state->followers);
+    g_tree_unref(state->schedules);
     g_tree_unref(state->touched_followers);
     g_hash_table_unref(state->memory);
     tokens_free(state->tokens);
@@ -341,8 +343,9 @@ struct supervisor_counts state_supervisor_counts(const struct state *state, cons
     counts.active =
         slot->by_state[BROOD__CHILD_STATE__STARTING] + slot->by_state[BROOD__CHILD_STATE__RUNNING] +
         slot->by_state[BROOD__CHILD_STATE__STOPPING] + slot->by_state[BROOD__CHILD_STATE__UNKNOWN];
-    counts.stopped =
-        slot->by_state[BROOD__CHILD_STATE__STOPPED] + slot->by_state[BROOD__CHILD_STATE__COMPLETED];
+    counts.stopped = slot->by_state[BROOD__CHILD_STATE__STOPPED] +
+                     slot->by_state[BROOD__CHILD_STATE__COMPLETED] +
+                     slot->by_state[BROOD__CHILD_STATE__SCHEDULED];
     counts.failed = slot->by_state[BROOD__CHILD_STATE__FAILED];
     memcpy(counts.by_state, slot->by_state, sizeof counts.by_state);
     counts.waiting = slot->waiting;

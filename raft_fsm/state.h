@@ -37,6 +37,7 @@ struct spec {
     bool constrained : 1; /* it has placement rules */
     bool apart : 1;       /* placement.apart_from is not empty */
     bool channel : 1;
+    bool scheduled : 1;                          /* it has a schedule: see schedules.h */
     bool bound : 1;                              /* to its data: see data_locations.h */
     bool has_state : 1;                          /* it has a state directory */
     bool has_readiness : 1;                      /* it is not ready as soon as it starts */
@@ -53,7 +54,7 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 #define TURN(turn) BROOD__CHILD_RARE__TURN__##turn
 
-#define CHILD_STATES 10
+#define CHILD_STATES 11
 
 /* What a child has handed over: JSON text, immutable and shared by its records. */
 struct handoff_state;

@@ -62,6 +62,12 @@ bool memory_reservation_shrinks(const struct child_record *old, const struct chi
 void followers_note_child(struct state *state, const struct child_record *old,
                           const struct child_record *next);
 
+/* raft_fsm/schedules.c: the records of children that have a schedule, borrowed, in the order of
+ * schedule_wake_at_ms. */
+GTree *schedules_new(void);
+/* Adds the child or removes it, if it has a schedule. */
+void schedules_count(struct state *state, const struct child_record *child, bool one_more);
+
 /* raft_fsm/external_names.c: what is registered for things that brood does not run. */
 struct external_names;
 struct external_names *external_names_new(void);
@@ -129,6 +135,8 @@ struct state {
     struct blobs *blobs;
     struct retained_locations *retained; /* of the data of removed children */
     size_t awaiting_data;                /* see child_awaits_data */
+    GTree *schedules;                    /* see schedules_new */
+    size_t schedule_errors;              /* see state_schedule_errors */
     struct waiting_moves *waiting_moves;
     struct events *events;
     struct string_cache *strings; /* of children and events */

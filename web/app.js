@@ -153,8 +153,13 @@ async function childAction(kind, name) {
   }
   const participles =
       {start: 'started', stop: 'stopped', restart: 'restarted', reload: 'reloaded', move: 'moved'};
-  const done = kind === 'dismiss' ? `The failure of ${name} is dismissed.`
-                                  : `${name} is being ${participles[kind] ?? 'removed'}.`;
+  const outcomes = {
+    dismiss: `The failure of ${name} is dismissed.`,
+    trigger: `${name} was triggered.`,
+    pause: `${name} is paused.`,
+    resume: `${name} is resumed.`
+  };
+  const done = outcomes[kind] ?? `${name} is being ${participles[kind] ?? 'removed'}.`;
   const request = () =>
       (kind === 'remove' ? remove(childPath(name)) : act(`${childPath(name)}/${kind}`, body));
   if (await perform(request, done)) store.touchChild(name);

@@ -15,6 +15,21 @@ const tabs = [
   {id: 'spec', label: 'Spec'},
 ];
 
+function scheduleRows({spec, schedule}) {
+  if (!schedule) return [];
+  const {cron, time_zone, every_ms} = spec.schedule;
+  const times = cron ? `${cron} in ${time_zone}` : `every ${formatDuration(every_ms)}`;
+  return [
+    ['Schedule', schedule.paused ? `${times}, paused` : times],
+    ['Next due', schedule.error ?? timeElement(schedule.next_due_at)],
+    ['Last due', timeElement(schedule.last_due_at)],
+    [
+      'Due times',
+      ['started', 'skipped', 'missed'].map((key) => `${formatNumber(schedule[key])} ${key}`).join(', ')
+    ],
+  ];
+}
+
 export class ChildDrawer {
   name = '';
   tab = 'overview';
@@ -172,11 +187,14 @@ export class ChildDrawer {
 
   #drawButtons(child) {
     const ended = ['stopped', 'completed', 'failed'].includes(child.state);
+    const stopped = child.desired === 'stopped';
     const wanted = [
-      ended || child.desired === 'stopped' ? ['start', 'Start'] : ['stop', 'Stop'],
-      ended ? null : ['restart', 'Restart'],
+      stopped || (ended && !child.schedule) ? ['start', 'Start'] : ['stop', 'Stop'],
+      child.schedule && !stopped ? ['trigger', 'Run now'] : null,
+      child.schedule && (child.schedule.paused ? ['resume', 'Resume'] : ['pause', 'Pause']),
+      ended || child.schedule ? null : ['restart', 'Restart'],
       child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
-      ended || child.spec.placement?.same_node_as ? null : ['move', 'Move'],
+      ended || child.schedule || child.spec.placement?.same_node_as ? null : ['move', 'Move'],
       child.failed_run ? ['dismiss', 'Dismiss failure'] : null,
       child.spec.service ? null : ['remove', 'Remove'],
     ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
@@ -219,6 +237,7 @@ export class ChildDrawer {
             ]
           : null,
       child.binding ? ['Bound to', `its data on ${child.binding.node}`] : null,
+      ...scheduleRows(child),
       ['PID', child.pid ? String(child.pid) : '–'],
       ['running', 'stopping'].includes(child.state) && child.started_at
           ? ['Running for', timeElement(child.started_at, formatAge)]

@@ -5,7 +5,7 @@ import {absoluteTime, element, formatAge, formatNumber, reasonOf, setText, state
 
 const states = [
   'failed', 'lost', 'backoff', 'unknown', 'pending', 'starting', 'stopping', 'running', 'stopped',
-  'completed'
+  'scheduled', 'completed'
 ];
 const no_filters = {
   query: '',

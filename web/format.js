@@ -108,6 +108,7 @@ const levels = {
   pending: 'warn',
   stopped: 'quiet',
   completed: 'quiet',
+  scheduled: 'quiet',
   backoff: 'warn',
   failed: 'bad',
   lost: 'bad',

@@ -1,4 +1,5 @@
 #include "agent/decide/environment.h"
+#include "base/utc.h"
 #include "model/auth/secrets.h"
 #include "model/manifest/replica.h"
 #include "warden/protocol.h"
@@ -105,6 +106,11 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
     if (spec->service != NULL) add_replica(variables, spec, facts->node);
+    if (facts->due_at_ms != 0) {
+        char due_at[UTC_SIZE];
+        utc_format(facts->due_at_ms, due_at);
+        add(variables, PREFIX "DUE_AT=%s", due_at);
+    }
     if (facts->artifacts != NULL) add(variables, PREFIX "ARTIFACTS=%s", facts->artifacts);
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
     for (size_t i = 0; i < facts->port_count; i++)

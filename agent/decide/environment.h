@@ -13,6 +13,7 @@ struct environment_facts {
     const char *artifacts; /* their folder; NULL: it has none */
     uint64_t generation, epoch;
     uint32_t incarnation;
+    uint64_t due_at_ms;             /* since 1970; 0: no schedule has started it */
     Brood__PortEntry *const *ports; /* as chosen: no zero among them */
     size_t port_count;
     const char *user, *home, *shell; /* of whom it runs as */

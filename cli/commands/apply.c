@@ -140,9 +140,11 @@ static int await_rollouts(struct api *api, cJSON *report, int64_t deadline_ms)
     return worst;
 }
 
+/* One with a schedule is not run by an apply. */
 static bool is_job(const cJSON *child)
 {
-    return !json_is(json_member(child, "spec"), "restart", "permanent");
+    return !json_is(json_member(child, "spec"), "restart", "permanent") &&
+           !cJSON_IsObject(json_member(child, "schedule"));
 }
 
 /* `response` is the job before and afterwards. */
@@ -169,6 +171,7 @@ static cJSON *result_new(const cJSON *child)
     cJSON_AddStringToObject(result, "reason", json_string(child, "reason"));
     cJSON_AddStringToObject(result, "restart", json_string(json_member(child, "spec"), "restart"));
     cJSON_AddBoolToObject(result, "has_readiness", wait_has_readiness(child));
+    cJSON_AddBoolToObject(result, "has_schedule", cJSON_IsObject(json_member(child, "schedule")));
     cJSON_AddBoolToObject(result, "goes_on", json_is(child, "state", "running") && is_job(child));
     return result;
 }
@@ -240,6 +243,7 @@ static void print_caveats(const cJSON *report)
         cJSON_ArrayForEach(result, json_member(step, "results"))
         {
             const char *name = json_string_or_empty(result, "name");
+            if (json_true(result, "has_schedule")) continue;
             jobs += json_true(result, "goes_on");
             temporary += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
             unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");

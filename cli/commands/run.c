@@ -68,6 +68,11 @@ static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
     return sent;
 }
 
+static bool has_schedule(const cJSON *spec)
+{
+    return json_member(spec, "schedule") != NULL;
+}
+
 /* Has it ended by itself? A child that was stopped stays down until `brood start`. */
 static bool is_over(const cJSON *child)
 {
@@ -114,7 +119,8 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
         printf("%s: %s\n", name, json_string(response->json, "reason"));
     fflush(stdout);
     print_warnings(api, spec, response);
-    if (options.dry_run || begins_run || !is_over(response->json)) return true;
+    if (options.dry_run || begins_run || has_schedule(spec) || !is_over(response->json))
+        return true;
     if (!start_again(api, name, response)) return false;
     if (prints_progress()) printf("%s: started again\n", name);
     return true;
@@ -146,7 +152,8 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     bool waits = !options.no_wait && !options.dry_run;
     g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
-    bool good = begin(api, spec, to_its_end || json_is(spec, "restart", "temporary"), &response);
+    bool is_job = to_its_end || json_is(spec, "restart", "temporary");
+    bool good = begin(api, spec, is_job && !has_schedule(spec), &response);
     if (good && waits && to_its_end) {
         exit_code = await_end(api, name, &response);
     } else {
@@ -169,6 +176,10 @@ static int run(const struct invocation *call)
                             call->command->usage);
     g_autoptr(cJSON) spec = spec_from_options(call->arguments[0], call->rest);
     bool to_its_end = options.attach || options.wait == UNTIL_COMPLETED;
+    if (has_schedule(spec) && to_its_end)
+        return command_fail(EXIT_USAGE, "a job with a schedule does not run now; 'brood trigger "
+                                        "NAME --attach' runs it and waits");
+    if (has_schedule(spec)) return run_child(call->api, spec, false);
     if (to_its_end && json_string(spec, "restart") == NULL)
         cJSON_AddStringToObject(spec, "restart", "temporary");
     bool is_job = json_string(spec, "restart") != NULL && !json_is(spec, "restart", "permanent");
@@ -192,7 +203,9 @@ const struct command run_command = {
         "A job is a child with --restart transient or temporary. With --attach or\n"
         "--wait=completed, brood waits for it to finish and exits with its exit code; both\n"
         "imply --restart temporary. While a run is in progress, another one is refused.\n\n"
-        "  brood run migrate --attach --time-limit 10m -- /srv/shop/migrate up",
+        "  brood run migrate --attach --time-limit 10m -- /srv/shop/migrate up\n\n"
+        "With --schedule or --every, the job runs at those times and not now.\n\n"
+        "  brood run backup --schedule '30 2 * * *' --time-zone Europe/Berlin -- /srv/backup",
     .arguments = {1, 1},
     .options = {run_options, spec_options},
     .has_rest = true,

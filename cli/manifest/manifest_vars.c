@@ -116,6 +116,7 @@ static bool agent_sets(const cJSON *spec, const char *name)
         "BROOD_NAME", "BROOD_FENCE",      "BROOD_EPOCH",    "BROOD_INCARNATION", "BROOD_GENERATION",
         "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID",           NULL};
     if (strcmp(name, "BROOD_CHANNEL_FD") == 0) return json_true(spec, "channel");
+    if (strcmp(name, "BROOD_DUE_AT") == 0) return cJSON_IsObject(json_member(spec, "schedule"));
     if (strcmp(name, "BROOD_ARTIFACTS") == 0)
         return cJSON_GetArraySize(json_member(spec, "artifacts")) > 0;
     const cJSON *port = NULL;

@@ -30,6 +30,7 @@ static const struct {
     {"ready", 32},
     {"completed", 36},
     {"succeeded", 36},
+    {"scheduled", 36},
     {"stopped", 36},
     /* Of services. */
     {"mixed", 31},
@@ -283,6 +284,24 @@ static void show_spec(const cJSON *spec)
     if (json_true(spec, "channel")) field("channel", "yes");
 }
 
+static void show_schedule(const cJSON *schedule, const cJSON *status)
+{
+    if (!cJSON_IsObject(schedule)) return;
+    g_autofree char *every = human_format_duration((int64_t)json_number(schedule, "every_ms"));
+    const char *paused = json_true(status, "paused") ? ", paused" : "";
+    if (json_string(schedule, "cron") == NULL) field("schedule", "every %s%s", every, paused);
+    else
+        field("schedule", "%s in %s%s", json_string(schedule, "cron"),
+              json_string_or(schedule, "time_zone", ""), paused);
+    field("policies", "overlap %s, missed %s", json_string_or(schedule, "overlap", ""),
+          json_string_or(schedule, "missed", ""));
+    field("next due", "%s", json_string_or(status, "next_due_at", ""));
+    field("next due", "%s", json_string_or(status, "error", ""));
+    field("last due", "%s", json_string_or(status, "last_due_at", ""));
+    field("due times", "%.0f started, %.0f skipped, %.0f missed", json_number(status, "started"),
+          json_number(status, "skipped"), json_number(status, "missed"));
+}
+
 void show_child(const cJSON *child)
 {
     const cJSON *spec = json_member(child, "spec");
@@ -301,6 +320,7 @@ void show_child(const cJSON *child)
     if (cJSON_IsObject(binding))
         field("bound to", "its data on %s%s", json_string_or(binding, "node", ""),
               json_true(binding, "rebind") ? "; its next start rebinds it" : "");
+    show_schedule(json_member(spec, "schedule"), json_member(child, "schedule"));
     field("desired", "%s", json_string_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
     field("address", "%s", json_string_or(child, "address", ""));

@@ -33,6 +33,8 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
     /* A bound child is stopped while its data is copied, and a move only chooses its next node. */
     if (goal == WAIT_MOVED && stays_down && cJSON_IsObject(json_member(child, "binding")))
         return ended || json_is(child, "state", "stopped") ? WAIT_REACHED : WAIT_ON;
+    if (goal == WAIT_RUNNING && !stays_down && cJSON_IsObject(json_member(child, "schedule")))
+        return WAIT_REACHED;                          /* its schedule is what runs */
     if (json_number(child, "running_generation") > 0) /* not yet what its spec says */
         return json_is(child, "failure", "bad_artifact") ? WAIT_NEVER : WAIT_ON;
     if (goal == WAIT_MOVED && json_true(child, "move_waits")) return WAIT_ON;

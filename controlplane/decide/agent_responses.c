@@ -54,6 +54,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
     if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
+    const Brood__Run *run = child_current_run(child);
+    if (run != NULL && run->has_due_at) MESSAGE_SET(assignment, due_at, run->due_at);
     add_artifacts(assignment, child);
     if (child->rare->data != NULL && strcmp(child->rare->data->node, child->node) == 0)
         DATA_MARKS_COPY(assignment, child->rare->data);

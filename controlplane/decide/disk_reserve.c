@@ -38,6 +38,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_ASSIGN:
     case BROOD__COMMAND__KIND_REPORT:
     case BROOD__COMMAND__KIND_FORGET:
+    case BROOD__COMMAND__KIND_ADVANCE_SCHEDULES:
     case BROOD__COMMAND__KIND_DELETE_BLOB: /* makes room */
     case BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT:
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST: /* a rollout that goes on can be stopped */

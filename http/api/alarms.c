@@ -7,6 +7,7 @@
 #include "model/lease_terms.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/schedules.h"
 
 #include <string.h>
 #include <time.h>
@@ -188,6 +189,37 @@ static void of_unsettled_era(const struct alarms *alarms, const struct state *st
                 nodes, count == 1 ? names[0] : "NODE");
 }
 
+/* More than the clocks of two servers usually differ by. */
+#define SCHEDULE_AHEAD_MS 60000
+
+struct schedules_ahead {
+    uint64_t after_ms;
+    size_t count;
+};
+
+static bool count_schedule_ahead(const struct child_record *child, void *data)
+{
+    struct schedules_ahead *ahead = data;
+    ahead->count += child->rare->schedule->handled_until_at > ahead->after_ms;
+    return true;
+}
+
+static void of_schedules(const struct alarms *alarms, const struct state *state)
+{
+    struct schedules_ahead ahead = {.after_ms = clock_wall_ms() + SCHEDULE_AHEAD_MS};
+    if (state_schedule_errors(state) > 0)
+        raise_alarm(alarms, "schedule_error",
+                    "schedules whose due times the leader cannot compute: %zu",
+                    state_schedule_errors(state));
+    if (state_at_ms(state) > ahead.after_ms)
+        state_each_scheduled(state, count_schedule_ahead, &ahead);
+    if (ahead.count > 0)
+        raise_alarm(alarms, "schedules_ahead",
+                    "schedules that wait because the leader's clock is behind due times that they "
+                    "have already handled: %zu",
+                    ahead.count);
+}
+
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data)
 {
@@ -215,6 +247,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
                     "children that wait for their data: %zu; 'brood status' names them",
                     state_awaiting_data(state));
     }
+    if (status->leads) of_schedules(&alarms, state);
     if (status->leads) of_agent_certificates(&alarms, state);
     if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
     if (status->leads && state_era(state).settling) of_unsettled_era(&alarms, state);

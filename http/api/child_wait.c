@@ -90,6 +90,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
     enum child_wait_until until = waiting->until;
     bool over = child->state == BROOD__CHILD_STATE__STOPPED ||
                 child->state == BROOD__CHILD_STATE__COMPLETED ||
+                child->state == BROOD__CHILD_STATE__SCHEDULED ||
                 child->state == BROOD__CHILD_STATE__FAILED;
     enum verdict meanwhile = child_is_unplaced(child) ? VERDICT_UNPLACED : VERDICT_NOT_YET;
 
@@ -105,6 +106,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
         }
         if (child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED)
             return VERDICT_NEVER;
+        if (child->spec->scheduled) return VERDICT_REACHED; /* its schedule is what runs */
         if (child->node != NULL || child->rare->turn != TURN(NONE)) return VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__COMPLETED && child->epoch != waiting->over_epoch)
             return VERDICT_REACHED; /* it ran, and is done already */

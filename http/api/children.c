@@ -1,6 +1,7 @@
 /* children.c — children: read, list, write, remove; start, stop, restart, move, signal. */
 #include "http/api/children.h"
 #include "base/message.h"
+#include "base/time_zone.h"
 #include "controlplane/decide/scheduler.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"
@@ -236,6 +237,16 @@ static bool check_supervisor(const Brood__ChildSpec *spec, const char *superviso
                      "the supervisor in the body is not '%s', as in the path", supervisor);
 }
 
+bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, struct fault *fault)
+{
+    g_autoptr(GError) error = NULL;
+    if (spec->schedule == NULL) return true;
+    g_autoptr(GTimeZone) zone = time_zone_load(spec->schedule->time_zone, &error);
+    if (zone != NULL) return true;
+    g_autofree char *field = g_strconcat(at, "/schedule/time_zone", NULL);
+    return fault_set(fault, FAULT_INVALID, field, "%s", error->message);
+}
+
 /* The body as a valid, canonical spec. `name` and `supervisor` are what the path says, or NULL.
  * Returns NULL after responding with a problem. */
 static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
@@ -250,7 +261,8 @@ static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
     if (name != NULL && strcmp(spec->name, name) != 0) {
         fault_set(&fault, FAULT_INVALID, "/name",
                   "the name in the body is not '%s', as in the path", name);
-    } else if (spec_check(spec, "", &fault) && check_supervisor(spec, supervisor, &fault)) {
+    } else if (spec_check(spec, "", &fault) && children_check_time_zone(spec, "", &fault) &&
+               check_supervisor(spec, supervisor, &fault)) {
         /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap.
          */
         if (supervisor != NULL && spec->supervisor == brood__child_spec__supervisor__default_value)
@@ -383,6 +395,21 @@ void children_reload(struct request *request)
 void children_dismiss(struct request *request)
 {
     if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__DISMISS, NULL, NULL);
+}
+
+void children_trigger(struct request *request)
+{
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__TRIGGER, NULL, NULL);
+}
+
+void children_pause(struct request *request)
+{
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__PAUSE, NULL, NULL);
+}
+
+void children_resume(struct request *request)
+{
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RESUME, NULL, NULL);
 }
 
 char *children_read_signal(struct request *request)

@@ -14,5 +14,8 @@ bool children_check_supervisor(struct request *request);
 /* Reads a SignalRequest. Returns the name of a known signal, for g_free; or NULL after responding
  * with a problem. */
 char *children_read_signal(struct request *request);
+/* Refuses a valid spec whose schedule names a time zone that this server does not have. `at` is the
+ * JSON Pointer of the spec. Reads a file. */
+bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
 
 #endif

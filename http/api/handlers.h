@@ -18,6 +18,7 @@ route_interest supervisors_interest, supervisor_interest;
 route_handler children_list, children_get, children_put, children_create, children_delete;
 route_handler children_start, children_stop, children_restart, children_move, children_signal;
 route_handler children_reload, children_run, children_dismiss, runs_get;
+route_handler children_trigger, children_pause, children_resume;
 route_interest children_interest, child_interest;
 /* services.c */
 route_handler services_list, services_get, services_patch, services_delete, services_start,

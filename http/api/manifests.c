@@ -1,5 +1,6 @@
 /* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
 #include "base/message.h"
+#include "http/api/children.h"
 #include "http/api/deployments.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
@@ -117,6 +118,16 @@ static bool read_parameters(struct request *request, Brood__ApplyManifest *apply
     return true;
 }
 
+static bool check_time_zones(const struct manifest *manifest, struct fault *fault)
+{
+    for (size_t i = 0; i < manifest->count; i++) {
+        char at[32];
+        g_snprintf(at, sizeof at, "/children/%zu", i);
+        if (!children_check_time_zone(manifest->children[i], at, fault)) return false;
+    }
+    return true;
+}
+
 static bool read_manifest(struct request *request, struct manifest *manifest)
 {
     struct fault fault = {.code = FAULT_NONE};
@@ -125,7 +136,9 @@ static bool read_manifest(struct request *request, struct manifest *manifest)
     bool read = manifest_from_json(body, manifest, &fault);
 
     cJSON_Delete(body);
-    return read || response_fault(request, &fault);
+    if (read && check_time_zones(manifest, &fault)) return true;
+    if (read) manifest_clear(manifest);
+    return response_fault(request, &fault);
 }
 
 void manifests_apply(struct request *request)

@@ -256,6 +256,9 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
         !spec_check(spec, at, fault) || !check_service_name(&entry, &path, fault)) {
         return false;
     }
+    if (entry.is_service && spec->schedule != NULL)
+        return json_path_refuse_key(&path, "count", fault,
+                                    "a job with a schedule runs once in the cluster");
     spec_canonicalise(spec);
     g_free(spec->service);
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;

@@ -136,6 +136,9 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
     if (completed && entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
         return json_path_refuse(&path, fault, "'%s' is permanent, so it never completes",
                                 item->string);
+    if (entry->spec->schedule != NULL)
+        return json_path_refuse(&path, fault, "'%s' has a schedule, so an apply does not run it",
+                                item->string);
     if (reading->visits[other] == BEING_READ)
         return json_path_refuse(&path, fault, "'%s' would wait for itself", item->string);
     Brood__EntryRule *rule = rule_of(reading, position);

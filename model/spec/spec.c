@@ -386,7 +386,8 @@ static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
     const char *of_job = spec->has_time_limit_ms ? "time_limit_ms"
                          : spec->retries > 0     ? "retries"
                                                  : NULL;
-    if (of_job != NULL && spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
+    if (of_job != NULL && spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+        spec->schedule == NULL)
         return json_path_refuse_key(at, of_job, fault,
                                     "only a job has '%s': set 'restart' to 'temporary'", of_job);
     return (!spec->has_time_limit_ms ||
@@ -614,7 +615,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
         !check_size(spec->description, LIMIT_TEXT_BYTES, "description", &path, fault) ||
         !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
         !check_life(spec, &path, fault) || !check_daemon(spec, &path, fault) ||
-        !check_place(spec, &path, fault)) {
+        !check_schedule(spec, &path, fault) || !check_place(spec, &path, fault)) {
         return false;
     }
     size_t size = brood__child_spec__get_packed_size(spec);
@@ -641,7 +642,8 @@ bool spec_uses_notify(const Brood__ChildSpec *spec)
 unsigned spec_level(const Brood__ChildSpec *spec)
 {
     if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
-        spec_needs_runner(spec) || spec->stop_delay_ms > 0 || spec->has_time_limit_ms)
+        spec_needs_runner(spec) || spec->stop_delay_ms > 0 || spec->has_time_limit_ms ||
+        spec->schedule != NULL)
         return 1;
     return 0;
 }

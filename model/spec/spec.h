@@ -23,7 +23,7 @@ bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
 
 /* Brings a checked spec into the one form in which equal specs have equal bytes: fields equal to
  * their defaults are unset, a sub-message without fields is removed, maps are sorted by key, groups
- * sorted without repeats. */
+ * sorted without repeats. A spec with a schedule becomes temporary. */
 void spec_canonicalise(Brood__ChildSpec *spec);
 
 /* Adds what `spec_canonicalise` leaves out, so that every default shows: sub-messages that have

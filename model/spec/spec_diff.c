@@ -105,8 +105,8 @@ static const char *const fixed_at_start[] = {
     "limits",  "partition", "channel",   "env_files", "directories", "process", "sandbox",
     "hooks",   "stop_mode", "artifacts", "service",   NULL};
 /* The fields that have no effect on how a child runs. */
-static const char *const descriptive[] = {"description", "owner",     "groups", "meta",
-                                          "retain_ms",   "keep_runs", "logs",   NULL};
+static const char *const descriptive[] = {"description", "owner", "groups",   "meta", "retain_ms",
+                                          "keep_runs",   "logs",  "schedule", NULL};
 
 /* The watchdog time that the process was given: WATCHDOG_USEC; 0: there is none. */
 static int64_t watchdog_ms(const Brood__ChildSpec *spec)
@@ -130,6 +130,8 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
     const char *field;
     for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
         if (g_strv_contains(fixed_at_start, field)) return true;
+    /* A process that was not started as a job may never end, and make every due time overlap. */
+    if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
     if (!same_reload_commands(spec_reload(a), spec_reload(b))) return true;
     /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
     return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));

@@ -121,6 +121,7 @@ static void write_directory(Brood__ChildSpec *spec)
 
 void spec_canonicalise(Brood__ChildSpec *spec)
 {
+    if (spec->schedule != NULL) MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
     sort_names(spec->groups, &spec->n_groups);
     sort_names(spec->success_signals, &spec->n_success_signals);
     sort_exit_codes(spec);

@@ -29,5 +29,7 @@ bool check_arguments(char *const *command, size_t count, const struct json_path 
 
 /* spec_runner.c */
 bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
+/* spec_schedule.c */
+bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
 
 #endif

@@ -121,6 +121,26 @@ struct replica_plan {
 bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
                    struct replica_plan *plan, struct fault *fault);
 
+/* ---- schedules.c */
+void apply_advance_schedules(struct state *state, const Brood__AdvanceSchedules *command,
+                             struct apply_result *result);
+/* Makes a job without an assignment wait for its next due time. */
+void schedule_set_idle(const struct state *state, struct child_record *next);
+/* Begins the schedule of `next`'s spec at the present time, or ends the former one if the spec has
+ * none. Due times that were handled stay so. */
+void schedule_reset(struct state *state, struct child_record *next);
+/* Calls schedule_reset if the change of the spec changes the due times. */
+void schedule_follow_spec(struct state *state, struct child_record *next,
+                          const Brood__ChildSpec *before, const Brood__ChildSpec *after);
+/* Refuses a request that needs a schedule if the child has none, and one that conflicts with it. */
+bool check_schedule_request(const struct child_record *child, Brood__ChildRequest__Kind kind,
+                            struct fault *fault);
+/* These carry out a checked request, and return the type of its event; NULL if nothing changes. */
+const char *schedule_trigger(struct state *state, struct child_record *next);
+const char *schedule_set_paused(struct child_record *next, bool paused);
+/* Keeps every due time up to the present from running: the lost history may have run it. */
+void schedules_begin_era(struct state *state);
+
 /* ---- same_node_as.c */
 /* Refuses a target that is a service, a cycle, and a chain of more than LIMIT_FOLLOW_CHAIN links,
  * as they would be once all the specs are written. A target need not exist. */

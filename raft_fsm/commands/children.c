@@ -174,6 +174,9 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         return fault_set(fault, FAULT_INVALID, "/restart",
                          "a permanent child has no runs: set 'restart' to 'temporary'");
     if (command->begins_run && !creates && !check_no_run(old, spec, fault)) return false;
+    if (command->begins_run && spec->schedule != NULL)
+        return fault_set(fault, FAULT_INVALID, "/schedule",
+                         "a job with a schedule is written with PUT, and run with /trigger");
     if (spec->service != NULL)
         return fault_set(
             fault, FAULT_INVALID, "/service",
@@ -223,10 +226,10 @@ static void begin_generation(const struct state *state, struct child_record *nex
 /* Takes over `spec`. */
 static void replace_spec(const struct state *state, struct child_record *next, struct spec *spec)
 {
-    if (strcmp(next->spec->supervisor, spec->supervisor) != 0) {
+    if (strcmp(next->spec->supervisor, spec->supervisor) != 0 ||
+        next->spec->scheduled != spec->scheduled) {
         next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
         next->rare->stopped_by_supervisor = false;
-        next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     }
     if (next->node != NULL && next->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
@@ -234,6 +237,7 @@ static void replace_spec(const struct state *state, struct child_record *next, s
     }
     spec_unref(next->spec);
     next->spec = spec;
+    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
 }
 
 /* The new child takes over the assignment that is ending, so the name cannot run twice. It inherits
@@ -250,6 +254,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     STRINGS_CLEAR(next->rare, joined);
     STRINGS_CLEAR(next->rare, kept_folders);
     runs_clear(next);
+    g_clear_pointer(&next->rare->schedule, message_free);
     child_set_handoff_state(next, NULL, 0);
     if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);
@@ -281,6 +286,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
                                         : NULL;
     if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
     next->rare->surge = live != NULL;
+    schedule_reset(state, next);
     data_inherit(state, next);
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
@@ -359,10 +365,11 @@ static void child_update(struct state *state, const struct child_record *old,
 {
     struct arena arena;
     arena_begin(&arena);
-    const Brood__ChildSpec *before = child_unpack_spec(old, old->spec, &arena.allocator);
+    const Brood__ChildSpec *stored = child_unpack_spec(old, old->spec, &arena.allocator);
+    const Brood__ChildSpec *before = stored;
     Brood__PlanStep alone = BROOD__PLAN_STEP__INIT;
     if (step == NULL) {
-        plan_update(state, old, before, message, &alone);
+        plan_update(state, old, stored, message, &alone);
         step = &alone;
     }
     if (old->prefetch != NULL)
@@ -379,6 +386,7 @@ static void child_update(struct state *state, const struct child_record *old,
     if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
     else update_assigned(state, next, step, restarts);
     if (restarts) run_follow_new_program(state, next);
+    schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);
     state_store_child(state, next, "updated");
     g_free(alone.reason);
@@ -571,6 +579,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
         return fault_set(&result->fault, FAULT_CONFLICT, "", "the child '%s' is being removed",
                          child->name);
     }
+    if (!check_schedule_request(child, command->kind, &result->fault)) return false;
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__MOVE: return check_move(state, child, command, &result->fault);
     case BROOD__CHILD_REQUEST__KIND__RELOAD: return check_reload(state, child, &result->fault);
@@ -697,6 +706,9 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         next->rare->reload_index = next->wanted_index = state->revision;
         event = "reload";
         break;
+    case BROOD__CHILD_REQUEST__KIND__TRIGGER: event = schedule_trigger(state, next); break;
+    case BROOD__CHILD_REQUEST__KIND__PAUSE: event = schedule_set_paused(next, true); break;
+    case BROOD__CHILD_REQUEST__KIND__RESUME: event = schedule_set_paused(next, false); break;
     case BROOD__CHILD_REQUEST__KIND__DISMISS:
         next->rare->failed_run = 0;
         event = old->rare->failed_run != 0 ? "dismiss" : NULL;

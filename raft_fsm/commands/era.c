@@ -66,6 +66,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     for (guint i = 0; i < nodes->len; i++)
         await_node(state, g_ptr_array_index(nodes, i));
     deployments_pause_all(state);
+    schedules_begin_era(state);
     result->changed = true;
 }
 

@@ -236,12 +236,12 @@ static bool check_predecessors(const struct checking *checking)
 
 /* ------------------------------------------------------------------ pruning */
 
-/* A job is never pruned: its record is what keeps it from running again. */
+/* A job without a schedule is never pruned: its record is what keeps it from running again. */
 static bool may_prune(const Brood__ApplyManifest *command, const struct spec *spec)
 {
     const Brood__Release *release = command->release;
     if (g_strcmp0(spec->owner, release->owner) != 0 ||
-        spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !spec->scheduled))
         return false;
     if (g_strcmp0(spec->supervisor, command->supervisor) == 0) return true;
     for (size_t i = 0; i < release->n_keep_supervisors; i++)

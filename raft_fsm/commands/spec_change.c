@@ -7,6 +7,7 @@
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/placement_warnings.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
 /* The most node checks in one command: a few milliseconds of the loop thread. Children beyond the
@@ -52,6 +53,9 @@ static bool runs_again(const struct child_record *child, const Brood__ChildSpec 
                        const Brood__ChildSpec *after)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    if (after->schedule != NULL && child->node == NULL) return false;
+    if (after->schedule != NULL && child_is_left_to_finish(child)) return false;
+    if (child->state == BROOD__CHILD_STATE__SCHEDULED) return true; /* it loses its schedule */
     if (child->node != NULL) return !child->want_down && spec_needs_restart(before, after);
     if (child->rare->ended_at_ms == 0) return false; /* it is about to start anyway */
     if (has_done_its_work(child, before->restart))

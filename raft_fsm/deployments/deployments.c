@@ -113,6 +113,7 @@ void deployment_unref(struct deployment *deployment)
 
 bool change_is_job(const struct change *change)
 {
+    if (change->target != NULL && change->target->scheduled) return false;
     return (change->target != NULL &&
             change->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
            (change->rule != NULL && change->rule->job);

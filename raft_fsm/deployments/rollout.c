@@ -137,6 +137,10 @@ static void judge(struct state *state, struct step *step)
     }
     if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
         step->generation = child->generation;
+    if (child->spec->scheduled) { /* its runs are not part of the deployment */
+        if (step->state != STEP(DONE)) step_pass(state, step);
+        return;
+    }
     bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(state, step, child)) &&
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (given_up || prefetch_has_failed(child) ||

@@ -45,6 +45,7 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
 {
     const struct deployment *deployment = derivation->change->deployment;
+    if (child->spec->scheduled) return false;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING)
         return change_has_stopped_job(derivation->change, child);
     if (child->state == BROOD__CHILD_STATE__COMPLETED)
@@ -71,7 +72,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     }
     if (deployment_is_rollback(deployment) && child->state == BROOD__CHILD_STATE__COMPLETED &&
-        !child_has_quit(derivation->state, child))
+        !child->spec->scheduled && !child_has_quit(derivation->state, child))
         return false;
     if (!spec_equal(child->spec, change->target) &&
         deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {

@@ -11,6 +11,7 @@
 #include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/rollouts.h"
+#include "tests/simulation/scheduled_jobs.h"
 #include "tests/simulation/server.h"
 #include <raft.h>
 #include <string.h>
@@ -50,6 +51,7 @@ void checks_open(const struct checks_options *options)
     checks.options = *options;
     rollout_checks_open();
     lease_checks_open();
+    scheduled_jobs_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.entries = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
@@ -68,6 +70,7 @@ void checks_close(void)
     g_hash_table_unref(checks.done);
     rollout_checks_close();
     lease_checks_close();
+    scheduled_jobs_close();
 }
 
 static uint64_t digest_add(uint64_t digest, uint64_t word)
@@ -325,6 +328,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
         brood__command__unpack(NULL, (size_t)header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
     rollout_checks_applied(state, command);
+    scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
@@ -624,6 +628,8 @@ char *checks_unsettled(bool *waits)
     char *rolling = rollouts_unsettled(settling.state);
     *waits = rolling != NULL;
     if (rolling != NULL) return rolling;
+    char *late = scheduled_jobs_unsettled();
+    if (late != NULL) return late;
     state_each_child(settling.state, NULL, visit_child, &settling);
     *waits = settling.waits;
     return settling.why != NULL ? settling.why : find_orphans(settling.state);

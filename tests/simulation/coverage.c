@@ -93,6 +93,8 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_MAINTENANCE] = "grant during maintenance",
     [COVERED_CONFIRMED_DEAD] = "node confirmed dead",
     [COVERED_STARTED_WITHOUT_LEASE] = "restarted without a lease",
+    [COVERED_DUE_TIME_RAN] = "due time executed",
+    [COVERED_DUE_TIME_MISSED] = "due time missed",
 };
 
 const char *coverage_name(enum covered what)

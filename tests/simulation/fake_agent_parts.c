@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
+#include "tests/simulation/scheduled_jobs.h"
 #include "warden/kernel/node_memory.h"
 #include <signal.h>
 #include <string.h>
@@ -377,6 +378,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
 {
     g_autoptr(GByteArray) bytes = g_byte_array_new();
     struct warden_start message = order->message;
+    scheduled_jobs_launched(order->variables);
     message.channel = message.notify = 0; /* fake_channel.c has them */
     char *directory[] = {(char[]){""}, NULL};
     g_byte_array_set_size(bytes, sizeof message);

@@ -2,6 +2,7 @@
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/scheduled_jobs.h"
 
 static bool crashes_stopped;
 
@@ -219,6 +220,7 @@ static void execute(void *data)
             process_behaviour(task->name, task->epoch, task->incarnation);
         task->executed = true;
         checks_executed(task);
+        scheduled_jobs_executed(task);
         for (unsigned i = 0; i < behaviour.grandchildren; i++)
             task_new(kernel, task->cgroup, false);
         if (behaviour.lives != MOMENT_NEVER) {

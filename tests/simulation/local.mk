@@ -31,6 +31,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/rollouts.c tests/simulation/rollouts.h \
 	tests/simulation/raft_disk.c tests/simulation/raft_disk.h tests/simulation/raft_wire.c tests/simulation/raft_wire.h \
 	tests/simulation/scenario.c tests/simulation/scenario.h \
+	tests/simulation/scheduled_jobs.c tests/simulation/scheduled_jobs.h \
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h

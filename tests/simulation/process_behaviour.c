@@ -1,4 +1,5 @@
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/scheduled_jobs.h"
 
 static unsigned crashes_one_in;
 
@@ -29,7 +30,10 @@ struct process_behaviour process_behaviour(const char *name, uint64_t epoch, uin
     /* Of one start. */
     behaviour.stops_within =
         MILLISECOND + drawn % (name_hash / 64 % 3 == 0 ? 3 * SECOND : 80 * MILLISECOND);
-    if (crashes_one_in > 0 && drawn / 7 % crashes_one_in == 0) {
+    if (g_str_has_prefix(name, SCHEDULED_PREFIX)) { /* some outlast their next due time */
+        behaviour.lives = MILLISECOND + drawn / 3000 % (drawn / 7 % 4 == 0 ? 8 * SECOND : SECOND);
+        behaviour.code = drawn / 11 % 5 == 0;
+    } else if (crashes_one_in > 0 && drawn / 7 % crashes_one_in == 0) {
         behaviour.lives = drawn / 1000 % 3 == 0 ? 20 * MILLISECOND + drawn / 3000 % SECOND
                                                 : SECOND + drawn / 3000 % (40 * SECOND);
         behaviour.code = drawn / 11 % 5 == 0 ? 0 : 1;

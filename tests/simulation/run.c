@@ -192,7 +192,7 @@ static void boot_all(void)
 
 static const char *scenario_scratch;
 
-void run_begin(uint64_t seed, const char *scratch, bool shown)
+void run_begin_world(uint64_t seed, const char *scratch, bool shown)
 {
     trace_open(shown);
     world_open(seed);

@@ -28,7 +28,7 @@ struct run_setting {
     unsigned servers, nodes;
     int64_t lease_ms;
 };
-void run_begin(uint64_t seed, const char *scratch, bool shown);
+void run_begin_world(uint64_t seed, const char *scratch, bool shown);
 /* Everything starts. */
 void run_open(const struct run_setting *setting);
 void run_until(moment until);

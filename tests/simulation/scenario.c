@@ -367,7 +367,7 @@ bool scenario_run(const char *path, const char *scratch, bool shown)
     }
     g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
     scenario.was = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    run_begin(1, scratch, shown);
+    run_begin_world(1, scratch, shown);
     plan_file(name, lines);
     run_until(scenario.last + SECOND);
     if (world_failure() == NULL && scenario.pending > 0) miss("not all was looked at");

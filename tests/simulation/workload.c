@@ -9,6 +9,7 @@
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
 #include "tests/simulation/rollouts.h"
+#include "tests/simulation/scheduled_jobs.h"
 #include "tests/simulation/server.h"
 #include <string.h>
 
@@ -461,6 +462,7 @@ void workload_begin(void)
 {
     submit_supervisors();
     if (world_seed() % 3 == 1) rollouts_begin(workload.options.until);
+    if (world_seed() % 5 == 2) scheduled_jobs_begin(workload.options.until);
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
     if (world_seed() / 3 % 3 != 0) world_in(3 * SECOND, NULL, change_settings, NULL, NULL);
 }

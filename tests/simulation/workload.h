@@ -16,7 +16,8 @@ struct workload_options {
     moment gap;       /* between two commands, on average */
 };
 void workload_open(const struct workload_options *options);
-/* Starts sending random commands; in every third world also those of rollouts.h. */
+/* Starts sending random commands; in every third world also those of rollouts.h, and in every
+ * fifth those of scheduled_jobs.h. */
 void workload_begin(void);
 
 /* For scenarios: sends one command to a server until its outcome is known. `told` may be NULL. */

@@ -18,4 +18,4 @@ EXTRA_DIST += tests/system/partitions/run
 partitions: all
 	$(top_srcdir)/tests/system/partitions/run --build .
 EXTRA_DIST += tests/system/partitions/proxies tests/system/partitions/planned_stops \
-	tests/system/partitions/floating_ip tests/system/partitions/database
+	tests/system/partitions/floating_ip tests/system/partitions/database tests/system/partitions/every_second

@@ -32,6 +32,7 @@ TCase *waiting_tests(void);
 TCase *rebalance_tests(void);
 TCase *reconciler_tests(void);
 TCase *replica_tests(void);
+TCase *schedule_tests(void);
 TCase *scheduler_tests(void);
 TCase *terms_planner_tests(void);
 

@@ -113,6 +113,7 @@ int main(void)
     suite_add_tcase(suite, placement_tests());
     suite_add_tcase(suite, rebalance_tests());
     suite_add_tcase(suite, replica_tests());
+    suite_add_tcase(suite, schedule_tests());
     suite_add_tcase(suite, terms_planner_tests());
     suite_add_tcase(suite, waiting_tests());
     SRunner *runner = srunner_create(suite);

@@ -73,6 +73,36 @@ static void bind_randomly(GRand *random, Brood__ChildSpec *spec)
     }
 }
 
+static void add_random_schedule(GRand *random, Brood__ChildSpec *spec)
+{
+    spec->schedule = message_of(&brood__schedule__descriptor, "{}");
+    MESSAGE_SET(spec->schedule, every_ms, g_rand_int_range(random, 1, 3) * 1000);
+    MESSAGE_SET(spec->schedule, overlap, (Brood__Schedule__Overlap)g_rand_int_range(random, 0, 3));
+    MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
+}
+
+/* A request, or due times of which some are stale or out of order. */
+static Brood__Command *random_schedule_command(GRand *random, const struct child_record *child)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    int kind = BROOD__CHILD_REQUEST__KIND__TRIGGER + g_rand_int_range(random, 0, 8);
+    if (kind <= BROOD__CHILD_REQUEST__KIND__RESUME)
+        return child_request(child->name, (Brood__ChildRequest__Kind)kind, NULL);
+    Brood__AdvanceSchedules__Item *item = message_new(&brood__advance_schedules__item__descriptor);
+    item->name = g_strdup(child->name);
+    item->version = record->version - (g_rand_int_range(random, 0, 8) == 0);
+    item->older_count = (uint64_t)g_rand_int_range(random, 0, 2);
+    item->older_first_at = item->older_last_at = record->handled_until_at + 1;
+    item->due_at = record->handled_until_at + (uint64_t)g_rand_int_range(random, 0, 9);
+    item->next_due_at = item->due_at + (uint64_t)g_rand_int_range(random, 0, 9);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_ADVANCE_SCHEDULES;
+    command->advance_schedules = message_new(&brood__advance_schedules__descriptor);
+    command->advance_schedules->items = g_memdup2(&item, sizeof item);
+    command->advance_schedules->n_items = 1;
+    return command;
+}
+
 static Brood__Command *random_put(GRand *random, const char *name)
 {
     char program[16];
@@ -104,6 +134,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
         command->put_child->spec->has_channel = true;
         command->put_child->spec->channel = true;
     }
+    if (g_rand_int_range(random, 0, 5) == 0) add_random_schedule(random, command->put_child->spec);
     add_random_placement(random, command->put_child->spec);
     bind_randomly(random, command->put_child->spec);
     if (g_rand_int_range(random, 0, 5) == 0)
@@ -275,6 +306,9 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
     if (dice == 6 && g_rand_int_range(random, 0, 4) == 0)
         return rebalance_command(state, g_rand_boolean(random));
     if (dice == 7 && g_rand_boolean(random)) return random_lease_command(random, state);
+    const struct child_record *found = state_child(state, child);
+    if (found != NULL && found->spec->scheduled && dice < 12)
+        return random_schedule_command(random, found);
     return random_child_command(random, state, child);
 }
 

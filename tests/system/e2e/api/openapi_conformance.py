@@ -65,6 +65,7 @@ def furnish(api, cluster):
     )
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
+    api("putChild", 201, SLEEP | {"schedule": {"cron": "17 4 29 2 *"}}, name="nightly")
     api("joinGroup", 201)
     api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
     ids = {
@@ -295,6 +296,13 @@ def services(api):
     exercise(api, "deleteService", 202)
 
 
+def schedules(api):
+    for name in ("pauseChild", "resumeChild", "triggerChild"):
+        exercise(api, name, 200)
+        api(name, 409, name="web")
+    api("triggerChild", 409)
+
+
 def children(api):
     exercise(api, "reloadChild", 200)
     exercise(api, "signalChild", 200)
@@ -448,6 +456,7 @@ def every_operation_parameter_example_and_error_of_openapi_is_as_described(clust
             releases,
             services,
             children,
+            schedules,
             removals,
             nodes,
             tokens,

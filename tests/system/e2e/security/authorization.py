@@ -36,6 +36,7 @@ ALLOWED = {
         POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
         POST children/{name}/signal, POST groups/{group}/messages, POST groups/{group}/call,
+        POST children/{name}/trigger, POST children/{name}/pause, POST children/{name}/resume,
         POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
         POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
         POST children/{name}/dismiss""",

@@ -1,0 +1,93 @@
+/* trigger, pause, resume: requests to a job that has a schedule. */
+#include "cli/command.h"
+#include "cli/wait/job.h"
+#include <stdio.h>
+
+static struct {
+    bool wait, attach;
+    int64_t timeout_ms;
+} options = {.timeout_ms = INT64_MAX};
+
+static const struct cli_option trigger_options[] = {
+    {"wait", 'w', OPTION_FLAG(&options.wait), "Wait for the run, and exit with its exit code"},
+    {"attach", 'a', OPTION_FLAG(&options.attach), "The same as --wait, and print its output"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait (default: no limit)"},
+    {0},
+};
+
+static bool post(const struct invocation *call, const char *suffix, struct api_response *response)
+{
+    g_autofree char *path = api_path("/v1/children/", call->arguments[0], suffix);
+    return api_send(call->api, &(struct api_request){.method = "POST", .path = path}, response);
+}
+
+static int print_outcome(const char *name, const struct api_response *response, const char *outcome)
+{
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
+    else printf("%s: %s\n", name, outcome);
+    return EXIT_DONE;
+}
+
+static int run_trigger(const struct invocation *call)
+{
+    g_auto(api_response) response = {0};
+    if (!post(call, "/trigger", &response)) return api_fail(&response);
+    struct job job = {.name = call->arguments[0],
+                      .run = (uint64_t)json_number(json_member(response.json, "run"), "number"),
+                      .create_index = (uint64_t)json_number(response.json, "create_index"),
+                      .timeout_ms = options.timeout_ms,
+                      .shows_output = options.attach};
+    if (options.wait || options.attach) {
+        int exit_code = job_await(call->api, &job, &response);
+        if (exit_code != EXIT_DONE || options.attach) return exit_code;
+    }
+    g_autofree char *outcome = g_strdup_printf("run %" G_GUINT64_FORMAT " %s", job.run,
+                                               options.wait ? "has succeeded" : "was triggered");
+    return print_outcome(job.name, &response, outcome);
+}
+
+const struct command trigger_command = {
+    .name = "trigger",
+    .summary = "Run a scheduled job now",
+    .usage = "NAME [OPTION...]",
+    .description =
+        "Begins a run of a job that has a schedule, also while that is paused. If a run\n"
+        "is in progress, the job's overlap policy applies.",
+    .arguments = {1, 1},
+    .options = {trigger_options},
+    .run = run_trigger,
+};
+
+static int run_pause(const struct invocation *call)
+{
+    g_auto(api_response) response = {0};
+    if (!post(call, "/pause", &response)) return api_fail(&response);
+    return print_outcome(call->arguments[0], &response, "paused");
+}
+
+const struct command pause_command = {
+    .name = "pause",
+    .summary = "Pause the schedule of a job",
+    .usage = "NAME",
+    .description = "Due times are skipped until 'brood resume'. A run in progress continues.",
+    .arguments = {1, 1},
+    .run = run_pause,
+};
+
+static int run_resume(const struct invocation *call)
+{
+    g_auto(api_response) response = {0};
+    if (!post(call, "/resume", &response)) return api_fail(&response);
+    return print_outcome(call->arguments[0], &response, "resumed");
+}
+
+const struct command resume_command = {
+    .name = "resume",
+    .summary = "Resume the schedule of a job",
+    .usage = "NAME",
+    .description = "The job runs again at its next due time. Skipped ones are not made up for.",
+    .arguments = {1, 1},
+    .run = run_resume,
+};
