@@ -203,12 +203,14 @@ static bool has_problem(const cJSON *child, const cJSON *nodes, int64_t now_ms)
     return events != NULL && now_ms - starting_since_ms(events) > STARTING_MAX_MS;
 }
 
-/* The failure of a job, or of one of its attempts, is a result, not a problem of the cluster. */
-static bool is_failed_job(const cJSON *child)
+/* The failure of a job, or of one of its attempts, is a result, not a problem of the cluster. A job
+ * has a problem only if it cannot get a node, start or stop, or if its node is not heard. */
+static bool is_unhindered_job(const cJSON *child)
 {
-    const cJSON *spec = json_member(child, "spec");
-    return is_in(json_string(child, "state"), "failed", "backoff") &&
-           json_is(spec, "restart", "temporary");
+    static const char *const hindered[] = {"pending", "starting", "stopping",
+                                           "unknown", "lost",     NULL};
+    return json_is(json_member(child, "spec"), "restart", "temporary") &&
+           !g_strv_contains(hindered, json_string_or_empty(child, "state"));
 }
 
 static void judge_failed_jobs(cJSON *status, const cJSON *children)
@@ -239,7 +241,7 @@ static void judge_child(cJSON *status, const cJSON *child, const struct status_k
         add_problem(status, subject, advice, "%s: %s", state, reason_of(child));
         return;
     }
-    if (is_failed_job(child) || !has_problem(child, known->nodes, known->now_ms)) return;
+    if (is_unhindered_job(child) || !has_problem(child, known->nodes, known->now_ms)) return;
     bool has_run = is_in(state, "failed", "backoff") || g_strcmp0(state, "starting") == 0;
     g_autofree char *advice =
         g_strdup_printf(has_run ? "brood logs %s; brood show %s" : "brood show %s", name, name);

@@ -8,6 +8,7 @@
 #include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/runs.h"
 
 #include <string.h>
 
@@ -35,6 +36,7 @@ struct waiting {
     const char *name;
     uint64_t create_index;  /* of the child waited for: another one may take its name */
     uint64_t generation;    /* of its spec as this request wrote it; 0: it wrote nothing */
+    uint64_t run;           /* that this request has begun, or found in progress; 0: none */
     uint64_t over_epoch;    /* in which it had ended before this request; 0: it had not */
     uint64_t fencing_token; /* of the process that was seen running last … */
     uint64_t running_ms;    /* … and since when */
@@ -85,6 +87,13 @@ bool child_wait_is_requested(const struct request *request)
 
 enum verdict { VERDICT_NOT_YET, VERDICT_UNPLACED, VERDICT_REACHED, VERDICT_NEVER };
 
+/* The request's own run, if it has ended. The child may be in a later one by now. */
+static const Brood__Run *ended_run(const struct waiting *waiting, const struct child_record *child)
+{
+    const Brood__Run *run = child_run(child, waiting->run);
+    return waiting->until == CHILD_WAIT_COMPLETED && run != NULL && run->has_ended_at ? run : NULL;
+}
+
 static enum verdict judge(const struct waiting *waiting, const struct child_record *child)
 {
     enum child_wait_until until = waiting->until;
@@ -93,6 +102,8 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
                 child->state == BROOD__CHILD_STATE__SCHEDULED ||
                 child->state == BROOD__CHILD_STATE__FAILED;
     enum verdict meanwhile = child_is_unplaced(child) ? VERDICT_UNPLACED : VERDICT_NOT_YET;
+    const Brood__Run *run = ended_run(waiting, child);
+    if (run != NULL) return run->state == RUN(SUCCEEDED) ? VERDICT_REACHED : VERDICT_NEVER;
 
     switch (until) {
     case CHILD_WAIT_RUNNING:
@@ -140,7 +151,8 @@ static void respond_not_reached(struct request *request, const struct waiting *w
     struct fault fault = {.code = never ? FAULT_CONFLICT : FAULT_TIMEOUT};
     size_t size = 0;
     g_autofree char *text = render_child_text(child, node, &size);
-    const char *reason = child->reason;
+    const Brood__Run *run = ended_run(waiting, child);
+    const char *reason = run != NULL ? run->reason : child->reason;
     if (waiting->until == CHILD_WAIT_COMPLETED &&
         child->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
         reason = "a permanent child never completes; set 'restart' to 'temporary'";
@@ -151,6 +163,10 @@ static void respond_not_reached(struct request *request, const struct waiting *w
                    "'%s' is running, but had not done so for %" G_GUINT64_FORMAT
                    " ms (stable_ms) after %" G_GUINT64_FORMAT " ms",
                    waiting->name, waiting->stable_ms, waiting->timeout_ms);
+    } else if (run != NULL) {
+        g_snprintf(fault.detail, sizeof fault.detail, "run %" G_GUINT64_FORMAT " of '%s' %s%s%s",
+                   run->number, waiting->name,
+                   json_enum_name(&brood__run__state__descriptor, (int)run->state), colon, reason);
     } else if (never) {
         g_snprintf(fault.detail, sizeof fault.detail, "'%s' is %s%s%s", waiting->name,
                    render_child_state(child->state), colon, reason);
@@ -262,7 +278,10 @@ static void check_child(struct request *request, enum wake_reason reason)
     verdict = judge_placement(request, waiting, verdict);
     if (verdict == VERDICT_REACHED) verdict = judge_stability(request, waiting, child);
     waiting->checked = true;
-    if (waiting->generation != 0 && child->generation != waiting->generation) {
+    /* A newer spec does not affect a run that has begun. */
+    bool is_own_run = waiting->until == CHILD_WAIT_COMPLETED && spec_is_job(child->spec) &&
+                      child_run(child, waiting->run) != NULL;
+    if (waiting->generation != 0 && child->generation != waiting->generation && !is_own_run) {
         respond_changed(request, waiting);
     } else if (verdict == VERDICT_REACHED) {
         waiting->reached(request, waiting->status);
@@ -285,6 +304,9 @@ void child_wait_start(struct request *request, const struct child_record *writte
     waiting->status = status;
     waiting->reached = reached;
     if (written != NULL) {
+        const Brood__Run *run = child_newest_run(written);
+        if (run != NULL && !run->has_ended_at && written->prefetch == NULL)
+            waiting->run = run->number;
         waiting->create_index = written->create_index;
         waiting->generation = waiting->until != CHILD_WAIT_STOPPED ? written->generation : 0;
         waiting->over_epoch = written->rare->ended_at_ms != 0 ? written->epoch : 0;

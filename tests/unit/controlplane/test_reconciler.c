@@ -1,4 +1,5 @@
 /* The work list, waits and lost nodes. */
+#include "base/message.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -101,6 +102,11 @@ START_TEST(an_ended_child_is_forgotten_after_its_time)
     run_child(state, "job", "n1");
     Brood__Command *command = report(state, "job", BROOD__CHILD_STATE__COMPLETED, true);
     command->at_ms = 10000;
+    apply_code(state, command);
+    ck_assert_uint_eq(round_at(10000), 0);
+    ck_assert_uint_eq(reconciler_deadline_ms(reconciler), UINT64_MAX); /* it has no retain_ms */
+    command = put_child("job", "/bin/true");
+    MESSAGE_SET(command->put_child->spec, retain_ms, 3600000);
     apply_code(state, command);
     ck_assert_uint_eq(round_at(10000), 0);
     ck_assert_uint_eq(reconciler_deadline_ms(reconciler), 10000 + 3600000);

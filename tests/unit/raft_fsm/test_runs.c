@@ -5,7 +5,7 @@
 #include "tests/unit/raft_fsm/rollout_rig.h"
 
 #define ASK(kind) DO(child_request("job", BROOD__CHILD_REQUEST__KIND__##kind, NULL))
-#define END(how) DO(report(state, "job", BROOD__CHILD_STATE__##how, true))
+#define END(how) end_attempt(BROOD__CHILD_STATE__##how)
 #define EXPECT_RUNS(text) ck_assert_str_eq(runs(), text)
 
 static const struct child_record *job(void)
@@ -42,6 +42,13 @@ static void begin_attempt(void)
 {
     DO(assign(state, "job", "n1"));
     DO(report(state, "job", BROOD__CHILD_STATE__RUNNING, false));
+}
+
+static void end_attempt(Brood__ChildState how)
+{
+    Brood__Command *command = report(state, "job", how, true);
+    command->report->report->children[0]->incarnation = 1;
+    DO(command);
 }
 
 static Brood__Command *migration(int number)

@@ -97,7 +97,7 @@ static unsigned count_fields(const ProtobufCMessageDescriptor *type)
 START_TEST(no_field_of_a_spec_is_added_without_a_look_at_its_privileges)
 {
     unsigned count = count_fields(&brood__child_spec__descriptor);
-    ck_assert_msg(count == 138,
+    ck_assert_msg(count == 150,
                   "a spec has %u fields now: does spec_privileged_field know the new ones?", count);
 }
 END_TEST

@@ -34,6 +34,9 @@ def runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
     wait_until(
         "it has expired", lambda: cluster.get("/v1/children/job").status == 404, 10 * cluster.slow
     )
+    fails = {"name": "job", "command": ["/bin/false"], "restart": "temporary", "retries": 1}
+    answer = cluster.request("PUT", "/v1/children/job?wait=completed", fails)
+    expect(answer.status == 409 and "run 1 of 'job' failed" in answer.text, f"waited for: {answer}")
     expiring = {"name": "job", "command": ["/bin/true"], "restart": "temporary", "retain_ms": 1}
     problem = cluster.api("POST", "/v1/apply", {"children": [expiring]}, status=400)
     expect_equal(problem["field"], "/children/0/retain_ms", "the field that a manifest cannot have")

@@ -191,6 +191,8 @@ static bool set_spec(Brood__ChildSpec *spec, const char *key, const char *value)
             strcmp(value, "notify") == 0 ? BROOD__READY__TYPE__NOTIFY : BROOD__READY__TYPE__EXEC);
     } else if (strcmp(key, "health") == 0) {
         if (strcmp(value, "notify") == 0) set_health(spec);
+    } else if (strcmp(key, "time_limit") == 0) {
+        SET(spec, time_limit_ms, number);
     } else if (strcmp(key, "shutdown") == 0) {
         SET(spec, shutdown_ms, number);
     } else if (strcmp(key, "delay") == 0) {

@@ -137,6 +137,28 @@ START_TEST(a_child_that_was_ready_stays_so_when_the_agent_is_another)
 }
 END_TEST
 
+START_TEST(a_job_that_exceeds_its_time_limit_has_failed_however_well_it_ends)
+{
+    want_up(s, "job restart=temporary ready=notify time_limit=500");
+    at(s, 10), started(s, "job", 4001);
+    if (_i == 1) at(s, 20), ready(s, "job");
+    expect_wake(s, 510), g_string_truncate(s->text, 0);
+    at(s, 510), timer(s), expect(s, "stop job SIGTERM 5000; report job stopping");
+    exited(s, "job", 0);
+    ck_assert_int_eq(status_of(s, "job")->state, BROOD__CHILD_STATE__FAILED);
+    ck_assert_int_eq(status_of(s, "job")->failure, BROOD__CHILD_STATUS__FAILURE__TIME_LIMIT);
+}
+END_TEST
+
+START_TEST(a_time_limit_holds_for_the_next_agent)
+{
+    running("job restart=temporary ready=notify time_limit=500", "job");
+    at(s, 50), agent_restarts(s, true);
+    alive(s, "job", 1, 1, "executed"), listed(s), expect(s, "report job running");
+    at(s, 550), timer(s), expect(s, "stop job SIGTERM 5000; report job stopping");
+}
+END_TEST
+
 START_TEST(a_child_that_was_not_ready_is_asked_again_by_the_next_agent)
 {
     want_up(s, "web ready=notify"), started(s, "web", 4001);
@@ -217,6 +239,9 @@ Suite *suite_checked(void)
     tcase_add_test(tests, a_stop_that_is_asked_for_meanwhile_ends_it_for_good);
     tcase_add_test(tests, what_it_says_is_shown_as_long_as_it_lives);
     tcase_add_test(tests, a_child_that_was_ready_stays_so_when_the_agent_is_another);
+    tcase_add_loop_test(tests, a_job_that_exceeds_its_time_limit_has_failed_however_well_it_ends, 0,
+                        2);
+    tcase_add_test(tests, a_time_limit_holds_for_the_next_agent);
     tcase_add_test(tests, a_child_that_was_not_ready_is_asked_again_by_the_next_agent);
     tcase_add_test(tests, the_time_since_it_was_ready_counts_for_the_next_agent);
     tcase_add_test(tests, a_child_that_was_being_stopped_for_a_failed_check_still_is);
