@@ -40,7 +40,7 @@ START_TEST(enums_are_known_also_in_lists)
     command.kind_case = BROOD__COMMAND__KIND_REPORT;
     command.report = &report;
     ck_assert(is_whole(&command, ""));
-    statuses[1].state = (Brood__ChildState)10;
+    statuses[1].state = (Brood__ChildState)99;
     ck_assert(!is_whole(&command, "/report/report/children/1/state"));
     statuses[1].state = BROOD__CHILD_STATE__RUNNING;
     statuses[1].name = NULL;

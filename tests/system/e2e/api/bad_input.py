@@ -55,6 +55,13 @@ BODIES = [
         None,
     ),
     ("an env value that is a number", with_fields(env={"A": 5}), "/env/A", "invalid", None),
+    (
+        "a time zone that does not exist",
+        with_fields(schedule={"cron": "@daily", "time_zone": "Mars/Base"}),
+        "/schedule/time_zone",
+        "invalid",
+        None,
+    ),
     ("an env key with =", with_fields(env={"A=B": "c"}), "/env/A=B", "invalid", None),
     (
         "a pointer with characters to escape",

@@ -44,7 +44,7 @@ def a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
 def a_scheduled_job_runs_only_when_it_is_due_or_triggered(cluster):
     yearly = ["run", "report", "--schedule", "17 4 29 2 *", "--time-zone"]
     command = ["--", "/bin/sh", "-c", "echo made; exit 3"]
-    expect("Mars/Base" in brood(cluster, *yearly, "Mars/Base", *command, exits=2), "the zone")
+    expect("Mars/Base" in brood(cluster, *yearly, "Mars/Base", *command, exits=1), "the zone")
     for _ in range(2):
         expect("scheduled" in brood(cluster, *yearly, "UTC", *command), "its state")
     wait_until("it is planned", lambda: "-02-29T04:17" in brood(cluster, "show", "report"))
