@@ -18,6 +18,13 @@ static void add_children(GArray *pids, pid_t parent)
     }
 }
 
+unsigned descendants_count_children(pid_t pid)
+{
+    g_autoptr(GArray) pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
+    add_children(pids, pid);
+    return pids->len;
+}
+
 GArray *descendants_of(pid_t pid)
 {
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));

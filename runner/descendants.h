@@ -9,6 +9,8 @@
 
 /* Of pid_t, parents before their children, older siblings first. For g_array_unref. */
 GArray *descendants_of(pid_t pid);
+/* Only those directly below it. */
+unsigned descendants_count_children(pid_t pid);
 bool descendants_have(const GArray *pids, pid_t pid);
 /* One that is forked meanwhile may be missed. */
 void descendants_signal(pid_t pid, int number);

@@ -211,7 +211,7 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
     return true;
 }
 
-/* Follows no link, and enters no mount point: for that rmdir says EBUSY. */
+/* For a mount point, rmdir says EBUSY. */
 static bool remove_tree(int parent, const char *name, unsigned depth)
 {
     if (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||
@@ -225,6 +225,11 @@ static bool remove_tree(int parent, const char *name, unsigned depth)
             remove_tree(dirfd(entries), entry->d_name, depth + 1);
     closedir(entries);
     return unlinkat(parent, name, AT_REMOVEDIR) == 0;
+}
+
+bool directory_remove_tree(int parent, const char *name)
+{
+    return remove_tree(parent, name, 0);
 }
 
 void directories_remove(const struct exec_context *context)
@@ -244,7 +249,7 @@ void directories_remove(const struct exec_context *context)
         g_autofree char *name = g_path_get_basename(directory->path);
         int parent = open_below(context, directory->type, above, false);
         if (parent < 0) continue;
-        if (!remove_tree(parent, name, 0))
+        if (!directory_remove_tree(parent, name))
             exec_context_log("runtime directory '%s' cannot be removed: %s", directory->path,
                              g_strerror(errno));
         close(parent);

@@ -11,14 +11,23 @@ struct view {
     int mounts, root;
 };
 
+/* A directory of the child's own in place of /tmp or /var/tmp. */
+struct private_tmp {
+    char *target;     /* that path, without links; NULL: none, and the other members are unset */
+    char *source;     /* what is mounted on it */
+    int parent, lock; /* the node's directory at `target`, and the one that holds `source` */
+};
+#define PRIVATE_TMPS 2
+
 struct exec_context {
     const Brood__RunnerOrder *order;
     const Brood__ChildSpec *spec;
     GHashTable *variables; /* name → value; without those of env_files */
     struct view outside;   /* of the sandbox; -1: there is none, or no way back */
     int directory_locks;   /* its claims on directories; -1: it has none */
-    bool is_made;          /* directories and sandbox are there */
-    bool is_cleaning_up;   /* commands run even without their working directory or env_files */
+    struct private_tmp tmps[PRIVATE_TMPS];
+    bool is_made;        /* directories and sandbox are there */
+    bool is_cleaning_up; /* commands run even without their working directory or env_files */
 };
 
 /* exec_context.c. Borrows `order`, and lasts as long as the process. */
@@ -40,11 +49,21 @@ void directories_export(struct exec_context *context);
 bool directories_make(struct exec_context *context, struct start_failure *failure);
 /* The runtime directories that are not to be preserved, and that no other child uses. */
 void directories_remove(const struct exec_context *context);
+/* Removes an entry with all below it. Follows no link and enters no mount point. False with errno.
+ */
+bool directory_remove_tree(int parent, const char *name);
+
+/* private_tmp.c. Fills `tmps`; call it outside the sandbox. */
+bool private_tmp_make(struct exec_context *context, struct start_failure *failure);
+/* With their content. The caller must not have them mounted. */
+void private_tmp_remove(const struct exec_context *context);
 
 /* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */
 bool sandbox_make(struct exec_context *context, struct start_failure *failure);
 bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure);
 bool sandbox_leave(const struct exec_context *context, struct start_failure *failure);
+/* Removes its private directories. Call it last, after sandbox_leave. */
+void sandbox_remove(const struct exec_context *context);
 
 /* execute.c. Turns the calling process into `hook`, or into the spec's command if that is NULL. It
  * dies with `parent`. `main_pid` is 0 while there is no main process. Returns only if it fails. */

@@ -5,6 +5,8 @@ brood_runner_SOURCES = \
 	runner/descendants.c runner/descendants.h \
 	runner/directories.c \
 	runner/execute.c \
+	runner/notify_relay.c \
+	runner/private_tmp.c \
 	runner/runner_main.c \
 	runner/program.h \
 	runner/runner.c runner/runner.h \

@@ -1,6 +1,7 @@
 #include "runner/runner.h"
 #include "base/clock.h"
 #include "base/message.h"
+#include "model/spec/spec.h"
 #include "runner/descendants.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -148,23 +149,31 @@ static void copy_hook_errors(struct runner *runner)
     (void)ignored; /* there is nowhere to report it */
 }
 
-void runner_report(struct runner *runner)
+bool runner_send(const struct runner *runner, const Brood__RunnerReport *message)
 {
     size_t size;
-    g_autofree uint8_t *bytes = message_pack(&runner->report.base, &size);
-    runner->report_unsent = send(runner->socket, bytes, size, MSG_DONTWAIT) < 0 && errno == EAGAIN;
+    g_autofree uint8_t *bytes = message_pack(&message->base, &size);
+    return send(runner->socket, bytes, size, MSG_DONTWAIT) >= 0 || errno != EAGAIN;
+}
+
+void runner_report(struct runner *runner)
+{
+    runner->report_unsent = !runner_send(runner, &runner->report);
 }
 
 bool runner_wait(struct runner *runner, uint64_t until_ms)
 {
     uint64_t now_ms = clock_boot_ms();
     if (now_ms >= until_ms) return false;
+    pid_t main_pid = runner->main.pid;
+    bool has_unsent = runner->report_unsent || runner->has_unforwarded;
     struct pollfd sources[] = {
         {.fd = runner->main.pidfd, .events = POLLIN},
         {.fd = runner->main.outcome, .events = POLLIN},
         {.fd = runner->signals, .events = POLLIN},
         {.fd = runner->hook_errors[0], .events = POLLIN},
-        {.fd = runner->report_unsent ? runner->socket : -1, .events = POLLOUT},
+        {.fd = runner->relay, .events = POLLIN},
+        {.fd = has_unsent ? runner->socket : -1, .events = POLLOUT},
     };
     poll(sources, G_N_ELEMENTS(sources), (int)MIN(until_ms - now_ms, INT_MAX));
     read_signals(runner);
@@ -175,6 +184,7 @@ bool runner_wait(struct runner *runner, uint64_t until_ms)
         task_end(&runner->main, W_EXITCODE(runner->stop_signal != 0 ? 0 : 1, 0));
     copy_hook_errors(runner);
     if (runner->report_unsent) runner_report(runner);
+    notify_relay_run(runner, main_pid);
     return true;
 }
 
@@ -189,7 +199,8 @@ bool runner_connect(struct runner *runner)
     socklen_t size = (socklen_t)SUN_LEN(&address);
     address.sun_path[0] = '\0'; /* for the '@' of an abstract name */
     runner->socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    return connect(runner->socket, (struct sockaddr *)&address, size) == 0;
+    return connect(runner->socket, (struct sockaddr *)&address, size) == 0 &&
+           (!spec_process(runner->context.spec)->accept_main_pid || notify_relay_open(runner));
 }
 
 bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
@@ -200,6 +211,7 @@ bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
     *runner = (struct runner){.main = no_task,
                               .hook = no_task,
                               .socket = -1,
+                              .relay = -1,
                               .cleanup_folder = -1,
                               .report = BROOD__RUNNER_REPORT__INIT};
     exec_context_open(&runner->context, order);

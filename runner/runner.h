@@ -4,6 +4,7 @@
 #ifndef BROOD_RUNNER_RUNNER_H
 #define BROOD_RUNNER_RUNNER_H
 
+#include "agent/decide/formats/notify_message.h"
 #include "agent/decide/last_words.h"
 #include "runner/exec_context.h"
 
@@ -23,7 +24,8 @@ struct runner {
     struct exec_context context;
     struct task main, hook;
     bool has_children;
-    bool ended_well;         /* the program was stopped, or has exited with 0 */
+    bool has_workers; /* a forking command has left several processes, and no pid file names one */
+    bool ended_well;  /* the program was stopped, or has exited with 0 */
     struct last_words words; /* of the newest hook */
 
     /* The warden's requests: see enum runner_request. */
@@ -35,6 +37,10 @@ struct runner {
     bool report_unsent;
     int signals, socket, hook_errors[2];
     int cleanup_folder; /* of the order's cleanup_file; -1: none */
+
+    int relay; /* the program's NOTIFY_SOCKET, with process.accept_main_pid; else -1 */
+    struct notify_message unforwarded; /* all that came there since the agent was last told */
+    bool has_unforwarded;
 };
 
 /* Blocks all signals. False with errno. */
@@ -45,11 +51,20 @@ bool runner_connect(struct runner *runner);
 bool runner_wait(struct runner *runner, uint64_t until_ms);
 /* Sends the report, now or once the socket has room. Never blocks. */
 void runner_report(struct runner *runner);
+/* Sends one message to the agent. False if the socket has no room now. */
+bool runner_send(const struct runner *runner, const Brood__RunnerReport *message);
 
 /* Starts `hook` as runner->hook, or the program as runner->main if that is NULL. */
 void runner_spawn(struct runner *runner, const Brood__Hook *hook);
 /* Makes a descendant the main process. False if it is gone. */
 bool runner_adopt(struct runner *runner, pid_t pid);
 void task_signal(const struct task *task, int number);
+
+/* notify_relay.c. Opens `relay`, and puts its name into the program's variables. False with errno.
+ */
+bool notify_relay_open(struct runner *runner);
+/* Handles the datagrams that have come, if there is a relay. `main_pid` was the main process before
+ * the last reaping, or 0: what it has sent counts even if it has ended since. Never blocks. */
+void notify_relay_run(struct runner *runner, pid_t main_pid);
 
 #endif

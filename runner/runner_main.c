@@ -78,13 +78,13 @@ static bool find_daemon(struct runner *runner)
 }
 
 /* A forking daemon that exits with 0 may have a successor: it has forked twice, or replaced its own
- * binary. */
+ * binary. Among equal workers any other one succeeds it, and a hook may be replacing them all. */
 static bool main_lives(struct runner *runner)
 {
-    if (runner->main.pid > 0) return true;
-    if (!spec_process(runner->context.spec)->forking || runner->main.status != 0 ||
-        !find_daemon(runner))
-        return false;
+    if (runner->main.pid > 0 || (runner->has_workers && runner->hook.pid > 0)) return true;
+    bool may_have_successor = runner->has_workers || (spec_process(runner->context.spec)->forking &&
+                                                      runner->main.status == 0);
+    if (!may_have_successor || !find_daemon(runner)) return false;
     enter(runner, runner->report.stage);
     return true;
 }
@@ -267,6 +267,8 @@ static bool await_daemon(struct runner *runner)
     while (runner->main.pid > 0 && is_wanted(runner) && runner_wait(runner, end_ms)) {}
     struct child_exit exit = exit_of(&runner->main);
     if (!restart_exit_is_success(spec, &exit)) return false;
+    runner->has_workers =
+        spec->process->pid_file == NULL && descendants_count_children(getpid()) > 1;
     while (is_wanted(runner) && clock_boot_ms() < end_ms) {
         if (find_daemon(runner)) return true;
         if (!runner->has_children)
@@ -437,6 +439,7 @@ static void clean_up(struct runner *runner)
     kill_all(runner);
     state_marks_refresh(&runner->context, &runner->report, runner->ended_well);
     if (sandbox_leave(&runner->context, &failure)) directories_remove(&runner->context);
+    sandbox_remove(&runner->context);
     remove_cleanup_file(runner);
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
 }

@@ -1,5 +1,5 @@
 /* sandbox.c — a mount namespace with read-only paths and a private /tmp. It ends with the child's
- * last process, so nothing is left to clean up after a kill. */
+ * last process. */
 #include "model/spec/spec.h"
 #include "runner/exec_context.h"
 #include "warden/kernel/kernel_files.h"
@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 /* Of two for the same path, the later one wins. */
-enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, EMPTY };
+enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE };
 
 struct place {
     char *path; /* without links */
@@ -74,6 +74,14 @@ bool sandbox_leave(const struct exec_context *context, struct start_failure *fai
            exec_context_fail(failure, "its sandbox cannot be left");
 }
 
+void sandbox_remove(const struct exec_context *context)
+{
+    /* An unprivileged runner is still inside, where it cannot remove mount points. */
+    for (size_t i = 0; i < PRIVATE_TMPS && context->is_made && geteuid() != 0; i++)
+        if (context->tmps[i].target != NULL) umount2(context->tmps[i].target, MNT_DETACH);
+    private_tmp_remove(context);
+}
+
 /* ---------------------------------------------------------------- mounts */
 
 static void place_clear(void *data)
@@ -114,9 +122,22 @@ static bool add(GArray *places, const char *path, enum access access, struct sta
     struct place place = {realpath(path, NULL), access, -1};
     if (place.path == NULL)
         return errno == ENOENT || exec_context_fail(failure, "sandbox: '%s'", path);
-    bool copies = access != EMPTY && strcmp(place.path, "/") != 0;
+    bool copies = strcmp(place.path, "/") != 0;
     if (copies) place.tree = copy_tree(place.path);
     bool good = !copies || place.tree >= 0 || exec_context_fail(failure, "sandbox: '%s'", path);
+    g_array_append_val(places, place);
+    return good;
+}
+
+static bool add_private(GArray *places, const struct private_tmp *tmp,
+                        struct start_failure *failure)
+{
+    if (tmp->target == NULL) return true;
+    struct place place = {g_strdup(tmp->target), PRIVATE, copy_tree(tmp->source)};
+    struct mount_attr plain = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV};
+    bool good = (place.tree >= 0 &&
+                 mount_setattr(place.tree, "", AT_EMPTY_PATH, &plain, sizeof plain) == 0) ||
+                exec_context_fail(failure, "sandbox: '%s'", tmp->source);
     g_array_append_val(places, place);
     return good;
 }
@@ -141,10 +162,11 @@ static bool add_all(GArray *places, const struct exec_context *context,
         g_autofree char *path = directory_path(context, context->spec->directories[i]);
         good = add(places, path, WRITABLE, failure);
     }
+    for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
+        good = add_private(places, &context->tmps[i], failure);
     if (!good || !sandbox->private_tmp) return good;
     const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
-    return (artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure)) &&
-           add(places, "/tmp", EMPTY, failure) && add(places, "/var/tmp", EMPTY, failure);
+    return artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure);
 }
 
 /* The user may also rename a folder that it cannot enter, and put one of its own there. */
@@ -159,8 +181,6 @@ static bool is_still_there(int tree, int target)
 static bool mount_place(const struct place *place)
 {
     struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
-    if (place->access == EMPTY)
-        return mount("tmpfs", place->path, "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777") == 0;
     /* A private /tmp hides what was below it, except for what is the child's own. */
     bool is_own = place->access == OWN || place->access == OWN_READ_ONLY;
     if (is_own && g_mkdir_with_parents(place->path, 0755) != 0) return false;
@@ -169,7 +189,7 @@ static bool mount_place(const struct place *place)
     int tree = place->tree >= 0 ? place->tree : target;
     bool is_read_only = place->access == READ_ONLY || place->access == OWN_READ_ONLY;
     bool good =
-        (is_own || is_still_there(tree, target)) &&
+        (is_own || place->access == PRIVATE || is_still_there(tree, target)) &&
         (!is_read_only || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &read_only,
                                         sizeof read_only) == 0) &&
         (tree == target ||
@@ -181,6 +201,7 @@ static bool mount_place(const struct place *place)
 bool sandbox_make(struct exec_context *context, struct start_failure *failure)
 {
     if (!has_mounts(context)) return true;
+    if (context->spec->sandbox->private_tmp && !private_tmp_make(context, failure)) return false;
     bool allowed = geteuid() == 0 ? view_open(&context->outside, getpid()) : unshare_user();
     if (!allowed || unshare(CLONE_NEWNS) != 0) {
         context->outside.mounts = -1;

@@ -50,6 +50,13 @@ static void drop(const struct notify *notify)
     while (recv(notify->socket, &byte, sizeof byte, MSG_DONTWAIT) < 0 && errno == EINTR) {}
 }
 
+static void deliver(const struct notify *notify, const char *bytes, size_t size)
+{
+    struct notify_message message;
+    notify_message_parse(&message, bytes, size);
+    notify->on_notification(&message, notify->data);
+}
+
 /* False: nothing waits. */
 static bool receive_one(struct notify *notify)
 {
@@ -60,11 +67,11 @@ static bool receive_one(struct notify *notify)
     if (notify->on_report != NULL && sender == notify->process_owner.pid) {
         message_autofree Brood__RunnerReport *report =
             brood__runner_report__unpack(NULL, (size_t)size, (const uint8_t *)bytes);
-        if (report != NULL) notify->on_report(report, notify->data);
+        if (report != NULL && report->has_notification)
+            deliver(notify, (const char *)report->notification.data, report->notification.len);
+        else if (report != NULL) notify->on_report(report, notify->data);
     } else if (process_owner_has(&notify->process_owner, sender)) {
-        struct notify_message message;
-        notify_message_parse(&message, bytes, (size_t)size);
-        notify->on_notification(&message, notify->data);
+        deliver(notify, bytes, (size_t)size);
     } else if (!notify->has_warned) {
         notify->has_warned = true;
         g_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "

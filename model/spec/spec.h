@@ -58,7 +58,7 @@ unsigned spec_level(const Brood__ChildSpec *spec);
 
 /* Whether a canonical spec has a field that only a runner (runner/) can carry out, or is bound. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
-/* Whether it has hooks.after_stop, or a runtime directory to be removed. */
+/* Whether it has hooks.after_stop, or a runtime directory or private /tmp to be removed. */
 bool spec_needs_cleanup(const Brood__ChildSpec *spec);
 bool spec_can_reload(const Brood__ChildSpec *spec);
 

@@ -66,7 +66,7 @@ bool spec_needs_cleanup(const Brood__ChildSpec *spec)
         if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__RUNTIME &&
             !spec->directories[i]->preserve)
             return true;
-    return spec_hooks(spec)->n_after_stop > 0;
+    return spec_hooks(spec)->n_after_stop > 0 || spec_sandbox(spec)->private_tmp;
 }
 
 bool spec_has_state_directory(const Brood__ChildSpec *spec)
@@ -196,6 +196,9 @@ static bool check_attributes(const Brood__ChildSpec *spec, const struct json_pat
     if (process->pid_file != NULL && !is_absolute(process->pid_file))
         return json_path_refuse_key(&at, "pid_file", fault, "'%.64s' is not an absolute path",
                                     process->pid_file);
+    if (process->accept_main_pid && process->forking)
+        return json_path_refuse_key(&at, "accept_main_pid", fault,
+                                    "a forking daemon is named by pid_file instead");
     return check_each(process->supplementary_groups, process->n_supplementary_groups, is_group,
                       "the name or number of a group", "supplementary_groups", &at, fault) &&
            check_each(process->ambient_capabilities, process->n_ambient_capabilities, is_capability,

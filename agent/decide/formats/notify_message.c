@@ -25,7 +25,7 @@ static void parse_text(struct notify_message *message, const char *bytes, size_t
 
 static void parse_line(struct notify_message *message, const char *line, size_t size)
 {
-    static const char status[] = "STATUS=", extend[] = "EXTEND_TIMEOUT_USEC=";
+    static const char status[] = "STATUS=", extend[] = "EXTEND_TIMEOUT_USEC=", pid[] = "MAINPID=";
     g_autofree char *text = g_strndup(line, size);
     if (strcmp(text, "READY=1") == 0) message->ready = true;
     if (strcmp(text, "STOPPING=1") == 0) message->stopping = true;
@@ -37,11 +37,20 @@ static void parse_line(struct notify_message *message, const char *line, size_t 
         uint64_t usec = g_ascii_strtoull(text + sizeof extend - 1, NULL, 10);
         message->extend_ms = MIN(usec / 1000, EXTEND_MAX_MS);
     }
+    guint64 number;
+    if (g_str_has_prefix(text, pid) &&
+        g_ascii_string_to_unsigned(text + sizeof pid - 1, 10, 1, INT32_MAX, &number, NULL))
+        message->main_pid = (int32_t)number;
 }
 
 void notify_message_parse(struct notify_message *message, const char *bytes, size_t size)
 {
     *message = (struct notify_message){.ready = false};
+    notify_message_merge(message, bytes, size);
+}
+
+void notify_message_merge(struct notify_message *message, const char *bytes, size_t size)
+{
     const char *end = bytes + MIN(size, (size_t)NOTIFY_MESSAGE_SIZE_MAX);
     for (const char *line = bytes; line < end;) {
         const char *next = memchr(line, '\n', (size_t)(end - line));
@@ -49,4 +58,18 @@ void notify_message_parse(struct notify_message *message, const char *bytes, siz
         parse_line(message, line, (size_t)(stop - line));
         line = stop + 1;
     }
+}
+
+char *notify_message_format(const struct notify_message *message)
+{
+    GString *text = g_string_new(NULL);
+    if (message->ready) g_string_append(text, "READY=1\n");
+    if (message->stopping) g_string_append(text, "STOPPING=1\n");
+    if (message->alive) g_string_append(text, "WATCHDOG=1\n");
+    if (message->trigger) g_string_append(text, "WATCHDOG=trigger\n");
+    if (message->has_text) g_string_append_printf(text, "STATUS=%s\n", message->text);
+    if (message->extend_ms > 0)
+        g_string_append_printf(text, "EXTEND_TIMEOUT_USEC=%" G_GUINT64_FORMAT "\n",
+                               message->extend_ms * 1000);
+    return g_string_free(text, FALSE);
 }

@@ -17,10 +17,15 @@ struct notify_message {
     bool trigger;                    /* WATCHDOG=trigger: it asks to be treated as failed */
     bool has_text;                   /* STATUS= */
     uint64_t extend_ms;              /* EXTEND_TIMEOUT_USEC=; 0: absent */
+    int32_t main_pid;                /* MAINPID=; 0: absent or invalid */
     char text[NOTIFY_TEXT_SIZE + 1]; /* valid UTF-8 without control characters */
 };
 
 /* Parses one datagram, ignoring unknown lines. */
 void notify_message_parse(struct notify_message *message, const char *bytes, size_t size);
+/* The same, but keeps what `message` has, unless the datagram has a newer value for it. */
+void notify_message_merge(struct notify_message *message, const char *bytes, size_t size);
+/* A datagram with the same meaning, except for MAINPID=. For g_free; it may be empty. */
+char *notify_message_format(const struct notify_message *message);
 
 #endif

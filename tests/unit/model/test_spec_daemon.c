@@ -12,6 +12,7 @@ static const struct refusal refusals[] = {
     {"'directories':[{'path':'/a'}]", "/directories/0/path", "relative"},
     {"'directories':[{'path':'a','mode':'0758'}]", "/directories/0/mode", "octal"},
     {"'process':{'pid_file':'/a'}", "/process/pid_file", "forking"},
+    {"'process':{'forking':true,'accept_main_pid':true}", "/process/accept_main_pid", "pid_file"},
     {"'process':{'nice':20}", "/process/nice", "between"},
     {"'process':{'oom_score_adjust':-1001}", "/process/oom_score_adjust", "between"},
     {"'process':{'ambient_capabilities':['chown']}", "/process/ambient_capabilities/0",

@@ -9,6 +9,7 @@ import resource
 import shutil
 import signal
 import subprocess
+import sys
 
 from harness import expect, expect_equal, process_alive, remark, scenario, wait_until
 
@@ -382,6 +383,84 @@ def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
     forged.becomes("failed", "pid_file names none of its processes")
 
 
+@scenario(servers=1, agents=1)
+def equal_workers_of_a_forking_command_live_until_the_last_one_ends(cluster):
+    if cluster.node("n1")["containment"] == "weak":
+        remark("not tried: a forking child needs cgroups")
+        return
+    pool = Child(cluster, "pool")
+    start = "for n in 1 2; do setsid sleep 1000 & echo $! >$n.pid; done"
+    replace = "kill $(cat ?.pid); while kill -0 $(cat 1.pid) || kill -0 $(cat 2.pid); do :; done"
+    pool.put(
+        "running",
+        command=sh(start),
+        process={"forking": True},
+        restart="temporary",
+        reload={"commands": [hook(f"{replace}; {start}")]},
+    )
+    done = cluster.run("reload", "pool")
+    expect_equal(done.returncode, 0, done.stderr)
+    for pid in (int((pool.home / f"{n}.pid").read_text()) for n in (1, 2)):
+        wait_until(f"{pid} is shown", lambda pid=pid: pool["pid"] == pid, 10 * cluster.slow)
+        os.kill(pid, signal.SIGKILL)
+    pool.becomes("failed", "SIGKILL")
+
+
+LAUNCHER = """
+import os, socket, subprocess
+server = subprocess.Popen(["sleep", "1000"])
+open("pid", "w").write(str(server.pid))
+for text in (f"MAINPID={server.pid}\\nREADY=1\\nSTATUS=up", "MAINPID=1"):
+    out = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    out.sendto(text.encode(), "\\0" + os.environ["NOTIFY_SOCKET"][1:])
+os._exit(0)
+"""
+
+
+@scenario(servers=1, agents=1)
+def a_launcher_hands_over_with_mainpid_but_not_to_a_foreign_process(cluster):
+    box = Child(cluster, "box").put(
+        "running",
+        command=[sys.executable, "-c", LAUNCHER],
+        process={"accept_main_pid": True},
+        ready={"type": "notify"},
+        restart="temporary",
+    )
+    server = int((box.home / "pid").read_text())
+    wait_until("its status is shown", lambda: box["status_text"] == "up", 10 * cluster.slow)
+    expect_equal((box["state"], box["pid"]), ("running", server), "its state and pid")
+    cluster.run("signal", "box", "USR1")
+    box.becomes("failed", "SIGUSR1")
+
+
+@scenario(servers=1, agents=1)
+def a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_kill(cluster):
+    if not works("unshare", "-m" if os.geteuid() == 0 else "-rm"):
+        return
+    child = Child(cluster, f"tmp{os.getpid()}")
+
+    def found(pattern=""):
+        return [
+            path
+            for top in ("/tmp", "/var/tmp")
+            for path in pathlib.Path(top).glob(f"brood-private-{child.name}-*{pattern}")
+        ]
+
+    child.put(
+        cwd=None,
+        command=sh(": >/tmp/mark && : >/var/tmp/mark && exec sleep 1000"),
+        sandbox={"private_tmp": True, "read_only": ["/"]},
+    )
+    for shutdown_ms in (5000, 0):
+        child.put(shutdown_ms=shutdown_ms)
+        child.ask("start")
+        wait_until("it has written", lambda: len(found("/tmp/mark")) == 2, 10 * cluster.slow)
+        expect_equal([path.stat().st_mode & 0o777 for path in found()], [0o700] * 2, "the modes")
+        child.ask("stop")
+        child.becomes("stopped")
+        expect_equal(found(), [], "what is left")
+
+
 @scenario(servers=1, agents=1, lease_ms=4000)
 def the_fence_kills_hooks_of_every_kind(cluster):
     def witness(name):
@@ -663,6 +742,8 @@ def the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
         )
         cluster.api("POST", "/v1/children/web/stop?wait=stopped")
         expect_equal(os.listdir(data / "run/web"), [], "what is left")
+        private = pathlib.Path("/tmp").glob("brood-private-web-*")
+        expect_equal([path for path in private if wrapper and path.owner() == "daemon"], [], "/tmp")
         if cluster.node("own")["containment"] == "weak":
             Child(cluster, "forking").put(process={"forking": True}).becomes(
                 "failed", "needs cgroups"

@@ -24,7 +24,9 @@ static const struct {
     {"STOPPING=1", {.stopping = true}},
     {"WATCHDOG=1", {.alive = true}},
     {"WATCHDOG=trigger", {.trigger = true}},
-    {"MAINPID=1\nREADY=1\nSTATUS=up\nX_OWN=2", {.ready = true, .has_text = true, .text = "up"}},
+    {"MAINPID=1\nREADY=1\nSTATUS=up\nX_OWN=2",
+     {.ready = true, .has_text = true, .main_pid = 1, .text = "up"}},
+    {"MAINPID=-1\nMAINPID=0\nMAINPID=7x\nMAINPID=4294967298", {.main_pid = 0}},
     {"STATUS=", {.has_text = true, .text = ""}},
     {"STATUS=a\tb\x7f", {.has_text = true, .text = "a b "}},
     {"STATUS=first\nSTATUS=second", {.has_text = true, .text = "second"}},
@@ -44,7 +46,19 @@ START_TEST(each_line_is_what_systemd_says_it_is)
     ck_assert_int_eq(message.trigger, wanted->trigger);
     ck_assert_int_eq(message.has_text, wanted->has_text);
     ck_assert_uint_eq(message.extend_ms, wanted->extend_ms);
+    ck_assert_int_eq(message.main_pid, wanted->main_pid);
     ck_assert_str_eq(message.text, wanted->text);
+}
+END_TEST
+
+START_TEST(merged_datagrams_keep_every_flag_and_the_newest_values)
+{
+    static const char later[] = "STATUS=b\nWATCHDOG=1\nWATCHDOG=trigger\nSTOPPING=1";
+    struct notify_message message = parse("READY=1\nSTATUS=a\nMAINPID=7\nEXTEND_TIMEOUT_USEC=2000");
+    notify_message_merge(&message, later, strlen(later));
+    g_autofree char *text = notify_message_format(&message);
+    ck_assert_str_eq(text, "READY=1\nSTOPPING=1\nWATCHDOG=1\nWATCHDOG=trigger\nSTATUS=b\n"
+                           "EXTEND_TIMEOUT_USEC=2000\n");
 }
 END_TEST
 
@@ -84,6 +98,7 @@ Suite *suite_notify_message(void)
     tcase_add_loop_test(tests, each_line_is_what_systemd_says_it_is, 0, (int)G_N_ELEMENTS(parsed));
     tcase_add_test(tests, a_long_status_is_cut_between_two_letters);
     tcase_add_test(tests, bytes_that_mean_nothing_do_no_harm);
+    tcase_add_test(tests, merged_datagrams_keep_every_flag_and_the_newest_values);
     suite_add_tcase(suite, tests);
     return suite;
 }
