@@ -191,6 +191,13 @@ static int64_t starting_since_ms(const cJSON *events)
     return since_ms;
 }
 
+/* It has ended well, and waits for backoff.min_ms. */
+static bool is_pausing(const cJSON *child)
+{
+    const cJSON *backoff = json_member(json_member(child, "spec"), "backoff");
+    return json_string(child, "failure") == NULL && json_number(backoff, "min_ms") > 0;
+}
+
 /* One that is just being placed, started or stopped has no problem yet. */
 static bool has_problem(const cJSON *child, const cJSON *nodes, int64_t now_ms)
 {
@@ -199,6 +206,7 @@ static bool has_problem(const cJSON *child, const cJSON *nodes, int64_t now_ms)
     const cJSON *events = json_member(child, "events");
     if (g_strcmp0(state, "pending") == 0) return reason != NULL && *reason != '\0';
     if (g_strcmp0(state, "stopping") == 0) return json_true(child, "unkillable");
+    if (g_strcmp0(state, "backoff") == 0) return !is_pausing(child);
     if (g_strcmp0(state, "starting") != 0) return true;
     return events != NULL && now_ms - starting_since_ms(events) > STARTING_MAX_MS;
 }

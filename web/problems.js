@@ -197,6 +197,8 @@ function hasProblem(child, now) {
   if (child.state === 'failed' && child.spec.restart === 'temporary') return !!child.failed_run;
   if (child.state === 'stopped') return child.desired === 'running';
   if (child.state === 'starting') return now - Date.parse(child.started_at) > starting_max_ms;
+  // It has ended well, and waits for backoff.min_ms.
+  if (child.state === 'backoff' && !child.failure && child.spec.backoff?.min_ms > 0) return false;
   return child.state in problem_states;
 }
 

@@ -39,8 +39,9 @@ static const Brood__Backoff *backoff_of(const Brood__ChildSpec *spec)
 bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *exit,
                          uint64_t ran_ms)
 {
-    uint64_t enough_ms = MAX((uint64_t)backoff_of(spec)->reset_after_ms, GOOD_RUN_MS);
-    return restart_exit_is_success(spec, exit) && ran_ms >= enough_ms;
+    const Brood__Backoff *backoff = backoff_of(spec);
+    uint64_t enough_ms = MAX((uint64_t)backoff->reset_after_ms, GOOD_RUN_MS);
+    return restart_exit_is_success(spec, exit) && ran_ms + (uint64_t)backoff->min_ms >= enough_ms;
 }
 
 /* Drops what has left the window, and returns how many restarts are in it. */
@@ -89,7 +90,8 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
     const Brood__RestartLimit *limit =
         spec->restart_limit != NULL ? spec->restart_limit : &limit_default;
     bool success = restart_exit_is_success(spec, exit);
-    struct restart_decision decision = {.at_ms = now_ms, .within_ms = limit->within_ms};
+    struct restart_decision decision = {.at_ms = now_ms + (uint64_t)backoff->min_ms,
+                                        .within_ms = limit->within_ms};
 
     if (!restart_is_wanted(spec, exit)) {
         decision.verdict = success ? RESTART_COMPLETED : RESTART_FAILED;
@@ -97,7 +99,12 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
     }
     if (restart_end_is_good(spec, exit, ran_ms)) {
         history->streak = 0;
-        decision.verdict = RESTART_NOW;
+        decision.verdict = decision.at_ms > now_ms ? RESTART_LATER : RESTART_NOW;
+        return decision;
+    }
+    if (ran_ms >= (uint64_t)backoff->reset_after_ms) history->streak = 0;
+    if (spec->has_retries && history->streak >= spec->retries) {
+        decision.verdict = RESTART_GIVEN_UP;
         return decision;
     }
     decision.restarts = count_recent(history, limit->within_ms, now_ms);
@@ -105,8 +112,7 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
         decision.verdict = RESTART_EXHAUSTED;
         return decision;
     }
-    if (ran_ms >= (uint64_t)backoff->reset_after_ms) history->streak = 0;
-    decision.at_ms = now_ms + backoff_ms(backoff, history->streak, seed);
+    decision.at_ms = MAX(decision.at_ms, now_ms + backoff_ms(backoff, history->streak, seed));
     decision.verdict = decision.at_ms > now_ms ? RESTART_LATER : RESTART_NOW;
     decision.restarts += 1;
     if (history->streak < UINT32_MAX) history->streak += 1;

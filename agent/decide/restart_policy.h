@@ -39,6 +39,7 @@ enum restart_verdict {
     RESTART_LATER,     /* at `at_ms` */
     RESTART_COMPLETED, /* success, and the policy does not restart it */
     RESTART_FAILED,    /* failure, and the policy does not restart it */
+    RESTART_GIVEN_UP,  /* it has failed more often in a row than `retries` allows */
     RESTART_EXHAUSTED, /* the local budget is spent: `restarts` within `within_ms` */
 };
 
@@ -52,7 +53,8 @@ struct restart_decision {
 /* Does the spec count this exit as a success? */
 bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit);
 
-/* A success after a run of at least reset_after_ms. It does not count against the restart limit. */
+/* A success after a run that, with the pause of min_ms after it, lasts at least reset_after_ms. It
+ * does not count against the restart limit. */
 bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *exit,
                          uint64_t ran_ms);
 

@@ -367,6 +367,7 @@ static bool check_backoff(const Brood__Backoff *backoff, const struct json_path 
     return check_time(backoff->initial_ms, 0, "initial_ms", &at, fault) &&
            check_share(backoff->factor, 1, 100, "factor", &at, fault) &&
            check_time(backoff->max_ms, 0, "max_ms", &at, fault) &&
+           check_time(backoff->min_ms, 0, "min_ms", &at, fault) &&
            check_share(backoff->jitter, 0, 1, "jitter", &at, fault) &&
            check_time(backoff->reset_after_ms, 0, "reset_after_ms", &at, fault);
 }

@@ -178,6 +178,11 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
 uint64_t child_wait_ms(const struct child_record *child, bool *often);
 /* The wait of a job after so many failed attempts of its run. */
 uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts);
+/* Its backoff.min_ms, but at most as long as the servers ever wait. */
+uint64_t child_min_wait_ms(const struct child_record *child);
+/* If its streak exceeds its `retries`, the reason for giving up, for g_free; otherwise NULL. An
+ * agent applies the same rule to the restarts that it decides on. */
+char *child_out_of_retries(const struct child_record *child);
 enum restart_limit {
     RESTARTS_KEPT,
     RESTARTS_STOP_CHILD, /* `given_up` is set: it is not to run any more */

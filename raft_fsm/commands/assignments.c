@@ -64,10 +64,17 @@ static void release_to_restart(struct state *state, struct child_record *next, u
         child_give_up(state, next, consequence->reason);
         return;
     }
+    g_autofree char *out_of_retries = child_out_of_retries(next);
+    if (out_of_retries != NULL) {
+        child_give_up(state, next, out_of_retries);
+        return;
+    }
+    uint64_t min_wait_ms = child_min_wait_ms(next);
     if (next->ordered) {
+        uint64_t wait_ms = child_wait_ms(next, &often);
         next->state = BROOD__CHILD_STATE__PENDING;
         consequence->restart = true;
-        consequence->wait_ms = child_wait_ms(next, &often);
+        consequence->wait_ms = MAX(wait_ms, min_wait_ms);
         if (often) string_set(&next->rare->avoid_node, next->previous_node);
         return;
     }
@@ -75,10 +82,10 @@ static void release_to_restart(struct state *state, struct child_record *next, u
     if (!child_was_displaced(state, next)) next->rare->exhausted = 0;
     next->rare->exhausted += 1;
     next->state = BROOD__CHILD_STATE__BACKOFF;
-    next->rare->not_before_ms =
-        state->stamp_ms + exhausted_wait_ms(next->rare->exhausted, child_may_start_later(next)
-                                                                       ? UNSTARTABLE_WAIT_MAX_MS
-                                                                       : LIMIT_RESTART_WAIT_MS);
+    uint64_t wait_ms = exhausted_wait_ms(next->rare->exhausted, child_may_start_later(next)
+                                                                    ? UNSTARTABLE_WAIT_MAX_MS
+                                                                    : LIMIT_RESTART_WAIT_MS);
+    next->rare->not_before_ms = state->stamp_ms + MAX(wait_ms, min_wait_ms);
     next->rare->restart_at_ms = next->rare->not_before_ms;
 }
 

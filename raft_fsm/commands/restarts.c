@@ -112,6 +112,16 @@ uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts
     return wait_of(spec->backoff != NULL ? spec->backoff : &usual, attempts + 1);
 }
 
+uint64_t child_min_wait_ms(const struct child_record *child)
+{
+    struct arena arena;
+    arena_begin(&arena);
+    const Brood__Backoff *backoff = spec_unpack_in(child->spec, &arena.allocator)->backoff;
+    uint64_t min_ms = backoff != NULL ? (uint64_t)backoff->min_ms : 0;
+    arena_end(&arena);
+    return MIN(min_ms, LIMIT_RESTART_WAIT_MS);
+}
+
 /* ------------------------------------------------------------------ limits */
 
 /* How it ended last, as far as that is known. */
@@ -124,6 +134,20 @@ static char *last_end(const struct child_record *child)
     if (!child->has_exit) return g_strdup(child->reported_reason);
     return child->exit_signal != NULL ? g_strdup_printf("killed by %s", child->exit_signal)
                                       : g_strdup_printf("exit code %d", child->exit_code);
+}
+
+char *child_out_of_retries(const struct child_record *child)
+{
+    struct arena arena;
+    arena_begin(&arena);
+    const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
+    char *reason = NULL;
+    if (spec->has_retries && child->rare->streak > spec->retries) {
+        g_autofree char *last = last_end(child);
+        reason = g_strdup_printf("no retries are left (%u allowed); last: %s", spec->retries, last);
+    }
+    arena_end(&arena);
+    return reason;
 }
 
 /* Adds restarts at `now_ms`, and returns how many there are within max_seconds, up to

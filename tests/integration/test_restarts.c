@@ -178,6 +178,37 @@ START_TEST(stop_update_and_delete_in_back_off_take_effect_at_once)
 }
 END_TEST
 
+START_TEST(retries_are_counted_across_nodes_and_a_restart_renews_them)
+{
+    put("x", "{'retries':3,'restart_limit':{'max':1}}");
+    for (int round = 0; round < 2; round++) {
+        for (int start = 0; start < 4; start++) {
+            ck_assert_str_eq(rig_state(rig, "x"), "running");
+            rig_end(rig, "x", 1, 0);
+            rig_wait(rig, 5000);
+        }
+        ck_assert_str_eq(rig_state(rig, "x"), "failed");
+        ck_assert_ptr_nonnull(strstr(rig_get(rig, "x")->reason, "no retries are left (3 allowed)"));
+        ask("x", KIND(RESTART));
+    }
+}
+END_TEST
+
+START_TEST(a_clean_exit_is_followed_by_the_minimum_delay)
+{
+    put("x", "{'retries':1,'backoff':{'min_ms':600000}}");
+    for (int run = 0; run < 3; run++) {
+        rig_expect(rig, "+x");
+        rig_wait(rig, run == 0 ? 20000 : 200);
+        rig_end(rig, "x", 0, 0);
+        ck_assert_int_eq(rig_get(rig, "x")->failure, BROOD__CHILD_STATUS__FAILURE__NONE);
+        rig_wait(rig, 599999);
+        rig_expect(rig, "");
+        rig_wait(rig, 1);
+    }
+}
+END_TEST
+
 START_TEST(a_move_takes_the_wait_and_the_streak_along)
 {
     into_back_off("x");
@@ -347,6 +378,8 @@ TCase *restart_tests(void)
     tcase_add_test(tests, the_truth_table_holds);
     tcase_add_test(tests, start_in_back_off_starts_at_once_and_forgets_the_crashes);
     tcase_add_test(tests, stop_update_and_delete_in_back_off_take_effect_at_once);
+    tcase_add_test(tests, retries_are_counted_across_nodes_and_a_restart_renews_them);
+    tcase_add_test(tests, a_clean_exit_is_followed_by_the_minimum_delay);
     tcase_add_test(tests, a_move_takes_the_wait_and_the_streak_along);
     tcase_add_test(tests, a_long_run_forgets_the_streak_also_across_a_move);
     tcase_add_test(tests, a_failed_restart_is_tried_again_and_counted);

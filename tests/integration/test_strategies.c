@@ -228,6 +228,24 @@ START_TEST(children_of_one_manifest_start_in_its_order)
 }
 END_TEST
 
+START_TEST(a_plan_keeps_the_minimum_delay_and_the_retries_of_the_child_that_ended)
+{
+    three("one_for_all");
+    ck_assert_int_eq(rig_do(rig, rig_child("web", "{'retries':1,'backoff':{'min_ms':3000}}")),
+                     FAULT_NONE);
+    rig_end(rig, "web", 1, 0);
+    rig_wait(rig, 2999);
+    rig_expect(rig, "-cache -db");
+    rig_wait(rig, 1);
+    rig_expect(rig, "+db +cache +web");
+    rig_end(rig, "web", 1, 0);
+    rig_wait(rig, 60000);
+    rig_expect(rig, "");
+    ck_assert_str_eq(rig_state(rig, "web"), "failed");
+    ck_assert_str_eq(rig_state(rig, "db"), "running");
+}
+END_TEST
+
 START_TEST(a_plan_waits_out_the_back_off_of_the_child_that_ended)
 {
     three("one_for_all");
@@ -394,6 +412,7 @@ TCase *strategy_tests(void)
     tcase_add_test(tests, what_is_asked_of_one_child_leaves_its_siblings_alone);
     tcase_add_test(tests, what_was_asked_during_a_plan_is_not_forgotten);
     tcase_add_test(tests, children_of_one_manifest_start_in_its_order);
+    tcase_add_test(tests, a_plan_keeps_the_minimum_delay_and_the_retries_of_the_child_that_ended);
     tcase_add_test(tests, a_plan_waits_out_the_back_off_of_the_child_that_ended);
     tcase_add_test(tests, what_fails_for_good_is_left_behind);
     tcase_add_test(tests, a_temporary_child_stops_with_its_siblings_and_is_not_started_again);

@@ -351,6 +351,13 @@ void child_note_failed_check(struct child *child)
     if (child->status->stop_trouble != NULL) append_why(child, child->status->stop_trouble);
 }
 
+void child_note_given_up(struct child *child)
+{
+    g_autofree char *last = g_steal_pointer(&child->why);
+    child_set_why(child, "no retries are left (%u allowed); last: %s",
+                  child->assignment->spec->retries, last);
+}
+
 void child_note_limit(struct child *child, const struct restart_decision *decision)
 {
     g_autofree char *last = g_steal_pointer(&child->why);

@@ -94,6 +94,8 @@ bool child_checks_readiness(const struct child *child);
 uint64_t child_stable_ms(const struct child *child);
 /* Does it have a readiness or a health check, or a runner to listen to? */
 bool child_is_checked(const struct child *child);
+/* Adds to the reason that no retry is left. */
+void child_note_given_up(struct child *child);
 void child_note_limit(struct child *child, const struct restart_decision *decision);
 void child_set_why(struct child *child, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

@@ -59,6 +59,7 @@ static enum life_event decide_by_policy(struct supervisor *supervisor, struct ch
     case RESTART_LATER: return LIFE_END_RETRY;
     case RESTART_COMPLETED: return LIFE_END_COMPLETED;
     case RESTART_FAILED: return LIFE_END_FAILED;
+    case RESTART_GIVEN_UP: child_note_given_up(child); return LIFE_END_FAILED;
     case RESTART_EXHAUSTED: child_note_limit(child, &decision); return LIFE_END_EXHAUSTED;
     }
     g_assert_not_reached();

@@ -14,7 +14,7 @@ START_TEST(unset_fields_show_their_default_or_null)
 {
     Brood__Backoff backoff = BROOD__BACKOFF__INIT;
     expect_text(&backoff.base, "{'initial_ms':100,'factor':2.0,'max_ms':30000,'jitter':0.2,"
-                               "'reset_after_ms':10000}");
+                               "'reset_after_ms':10000,'min_ms':0}");
     Brood__Name name = BROOD__NAME__INIT;
     expect_text(&name.base, "{'name':null,'node':null,'address':null,'ports':{},'epoch':null,"
                             "'fence':null,'pid':null,'state':null,'ready':null,'meta':{},'ttl_ms':"
@@ -33,7 +33,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "{'name':'web','supervisor':'default','description':'','command':['/bin/true'],'env':{},"
         "'cwd':null,'user':null,'umask':'0022','restart':'permanent','success_exit_codes':[0],"
         "'shutdown_ms':5000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2.0,"
-        "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000},'restart_limit':{'max':5,"
+        "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000,'min_ms':0},'restart_limit':{'max':5,"
         "'within_ms':60000},'ready':{'type':'exec','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread',"

@@ -152,6 +152,7 @@ START_TEST(bad_lives_are_refused)
         {"'backoff':{'factor':100.5}", "/backoff/factor", "between 1 and 100"},
         {"'backoff':{'max_ms':-1}", "/backoff/max_ms", "-1"},
         {"'backoff':{'max_ms':3000000000}", "/backoff/max_ms", "30 days"},
+        {"'backoff':{'min_ms':-1}", "/backoff/min_ms", "between 0 and"},
         {"'backoff':{'jitter':-0.1}", "/backoff/jitter", "between 0 and 1"},
         {"'backoff':{'jitter':1.1}", "/backoff/jitter", "between 0 and 1"},
         {"'backoff':{'reset_after_ms':-1}", "/backoff/reset_after_ms", "between"},

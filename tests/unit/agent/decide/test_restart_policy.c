@@ -184,6 +184,44 @@ START_TEST(a_budget_of_nothing_allows_no_restart)
 }
 END_TEST
 
+START_TEST(every_restart_waits_for_the_minimum_delay)
+{
+    Brood__Backoff backoff = BROOD__BACKOFF__INIT;
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    struct restart_history history = {.restarts_ms = NULL};
+    backoff.min_ms = 60000;
+    spec.backoff = &backoff;
+    /* Success and failure, after a long and a short run. */
+    for (unsigned i = 0; i < 4; i++) {
+        struct restart_decision decision =
+            restart_decide(&spec, &ends[i < 2 ? 0 : 2], i % 2 ? 1 : 20000, &history, 0, 500);
+        ck_assert_int_eq(decision.verdict, RESTART_LATER);
+        ck_assert_uint_eq(decision.at_ms, 60500);
+    }
+    ck_assert_uint_eq(history.streak, 2); /* with its pause, the short success is no crash */
+    restart_history_clear(&history);
+}
+END_TEST
+
+START_TEST(retries_limit_the_failures_in_a_row)
+{
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    struct restart_history history = {.restarts_ms = NULL};
+    spec.has_retries = true;
+    spec.retries = 2;
+    ck_assert_int_eq(restart_decide(&spec, &ends[2], 1, &history, 0, 0).verdict, RESTART_NOW);
+    ck_assert_int_eq(restart_decide(&spec, &ends[2], 1, &history, 0, 0).verdict, RESTART_LATER);
+    /* A long run begins the count again. */
+    ck_assert_int_eq(restart_decide(&spec, &ends[2], 10000, &history, 0, 0).verdict, RESTART_NOW);
+    ck_assert_int_eq(restart_decide(&spec, &ends[2], 1, &history, 0, 0).verdict, RESTART_LATER);
+    ck_assert_int_eq(restart_decide(&spec, &ends[2], 1, &history, 0, 0).verdict, RESTART_GIVEN_UP);
+    restart_history_clear(&history);
+    spec.retries = 0;
+    ck_assert_int_eq(restart_decide(&spec, &ends[2], 1, &history, 0, 0).verdict, RESTART_GIVEN_UP);
+    ck_assert_int_eq(restart_decide(&spec, &ends[0], 10000, &history, 0, 0).verdict, RESTART_NOW);
+}
+END_TEST
+
 Suite *suite_restart_policy(void)
 {
     Suite *suite = suite_create("restart_policy");
@@ -199,6 +237,8 @@ Suite *suite_restart_policy(void)
     tcase_add_test(policy, jitter_stays_within_its_share_and_differs);
     tcase_add_test(policy, the_budget_counts_restarts_within_its_window);
     tcase_add_test(policy, a_budget_of_nothing_allows_no_restart);
+    tcase_add_test(policy, every_restart_waits_for_the_minimum_delay);
+    tcase_add_test(policy, retries_limit_the_failures_in_a_row);
     suite_add_tcase(suite, policy);
     return suite;
 }
