@@ -232,7 +232,7 @@ static bool is_stopped(const cJSON *step)
 /* What a successful rollout has not shown. */
 static void print_caveats(const cJSON *report)
 {
-    unsigned unchecked = 0, jobs = 0, temporary = 0;
+    unsigned unchecked = 0, jobs = 0;
     const cJSON *step = NULL, *result = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
@@ -244,8 +244,8 @@ static void print_caveats(const cJSON *report)
         {
             const char *name = json_string_or_empty(result, "name");
             if (json_true(result, "has_schedule")) continue;
-            jobs += json_true(result, "goes_on");
-            temporary += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
+            /* A transient child may be a job, but is more often a daemon. */
+            jobs += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
             unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
             if (json_is(result, "state", "stopped"))
                 printf("%s is stopped, and stays so: brood start %s\n", name, name);
@@ -255,9 +255,9 @@ static void print_caveats(const cJSON *report)
     }
     if (unchecked > 0)
         printf("without a 'ready' check, and only seen to stay alive: %u\n", unchecked);
-    if (jobs > 0) printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
-    if (temporary > 0)
-        printf("temporary, so neither restarted nor moved to another node: %u\n", temporary);
+    if (jobs == 0) return;
+    printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
+    printf("temporary, so neither restarted nor moved to another node: %u\n", jobs);
 }
 
 /* A service that is stopped takes a new template without running it, so it may well be broken. */
