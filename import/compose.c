@@ -12,7 +12,9 @@ static const struct loss_rule rules[] = {
     {"read_only cap_drop security_opt", LOSS_UNCONFINED,
      "it runs without; see sandbox, or --docker"},
     {"logging", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
-    {"*", LOSS_LOST, "brood has no such setting; check whether the program needs it"},
+    {"privileged tty stdin_open oom_kill_disable attach", LOSS_LOST,
+     "brood has no such setting; check whether the program needs it"},
+    LOSS_RULE_UNKNOWN,
 };
 
 /* Keys whose values `docker run` takes as they are. */
@@ -282,6 +284,17 @@ static void convert_container(struct service *service, const cJSON *env)
 
 /* -------------------------------------------------------------------- life */
 
+/* Reports the keys of a map below `parent`, except `imported` ones and "restart: false". */
+static void judge_keys(struct draft *child, const cJSON *map, const char *parent,
+                       const char *imported)
+{
+    for (const cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
+        if (!text_among(item->string, imported) && !text_among(item->string, "x-*") &&
+            !(text_among(item->string, "restart") && text_among(item->valuestring, "false")))
+            draft_lose(child, LOSS_LOST, text_format(child->import, "%s.%s", parent, item->string),
+                       LOSS_UNKNOWN);
+}
+
 static void convert_health(struct service *service)
 {
     struct import *import = service->import;
@@ -297,6 +310,7 @@ static void convert_health(struct service *service)
             "left out: docker only marks a failure, brood would restart; see --healthchecks");
         return;
     }
+    judge_keys(child, check, "healthcheck", "test disable interval timeout retries start_period");
     const char *script =
         text_among(list_text(test, 0), "CMD-SHELL") ? list_text(test, 1) : test->valuestring;
     cJSON *words = import->options->docker ? docker_words(import, "exec") : list_new(import);
@@ -332,8 +346,10 @@ static void convert_life(struct service *service)
     if (policy == NULL) refuse(service, "restart");
     draft_set_text(child, "restart", policy, restart ?: "compose's default");
     if (text_among(restart, "on-failure:*")) {
-        draft_lose(child, LOSS_LOST, "restart",
-                   "brood goes on trying; to give up, set max_restarts of a supervisor");
+        double retries = text_integer(strchr(restart, ':') + 1, 10);
+        if (isnan(retries)) refuse(service, "restart");
+        if (retries > 0) draft_set_retries(child, retries, NAN, restart);
+        draft_lose(child, LOSS_NOTE, "restart", "docker counts all failures, brood those in a row");
     }
     if (signal != NULL) {
         double number = text_signal(text_keep(service->import, g_ascii_strup(signal, -1)));
@@ -345,6 +361,7 @@ static void convert_life(struct service *service)
                      grace != NULL ? "stop_grace_period" : "compose's default");
     for (const cJSON *item = tree_first(take(service, "depends_on")); item; item = item->next) {
         list_append(child->after, item->string);
+        judge_keys(child, item, "depends_on", "condition required");
         if (text_among(json_string(item, "condition"), "service_healthy"))
             draft_lose(child, LOSS_LOST, "depends_on", "to wait for its health, set ready of %s",
                        item->string);
@@ -393,7 +410,8 @@ static void read_service(struct compose *compose, const cJSON *keys)
     convert_life(&service);
     convert_health(&service);
     for (const cJSON *item = service.keys->child; item != NULL; item = item->next)
-        if (!text_among(item->valuestring, "false")) draft_lose_by_rule(child, rules, item->string);
+        if (!text_among(item->valuestring, "false") || !loss_rules_know(rules, item->string))
+            draft_lose_by_rule(child, rules, item->string);
     for (const cJSON *name = compose->unset->child; name != NULL; name = name->next)
         draft_lose(child, LOSS_NOTE, name->valuestring,
                    "not set, so empty in this file; see --env");

@@ -224,6 +224,19 @@ static void normalise(struct import *import, cJSON *service, const char *directo
     json_put(service, "env_file", files);
 }
 
+/* Unless it is set: the file's `name`, or else that of its directory. */
+static void set_project_name(struct compose *compose, const char *name)
+{
+    static const char variable[] = "COMPOSE_PROJECT_NAME";
+    if (*json_string_or_empty(compose->variables, variable) != '\0') return;
+    name = name != NULL ? interpolate(compose, name, NULL, 0) : path_name(compose->directory);
+    g_autoptr(GString) kept = g_string_new(NULL);
+    for (const char *at = name; *at != '\0'; at++)
+        if (g_ascii_isalnum(*at) || (kept->len > 0 && strchr("-_", *at) != NULL))
+            g_string_append_c(kept, g_ascii_tolower(*at));
+    map_set(compose->variables, variable, kept->str);
+}
+
 static cJSON *parse_services(struct compose *compose, const char *path, const char *text)
 {
     struct import *import = compose->import;
@@ -236,6 +249,11 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
         import_fail(import,
                     "for include or several documents: docker compose config | brood import -");
     if (!cJSON_IsObject(services) || import->error != NULL) return map_new(import);
+    /* A service reports the volumes, networks, secrets and configs that it uses. */
+    for (const cJSON *item = file->child; item != NULL; item = item->next)
+        if (!text_among(item->string, "version name services volumes networks secrets configs x-*"))
+            import_lose(import, item->string, LOSS_UNKNOWN);
+    set_project_name(compose, json_string(file, "name"));
     interpolate_tree(compose, services);
     for (cJSON *service = services->child; service != NULL; service = service->next)
         if (cJSON_IsObject(service)) normalise(import, service, path_directory(import, path));

@@ -12,6 +12,9 @@ const char *import_name(struct import *import, const char *original)
     g_strcanon(name, NAME_LETTERS ".-", '-');
     name += strspn(name, "._-");
     size_t size = MIN(strlen(name), LIMIT_NAME_SIZE);
+    /* Only their numbers tell the instances of a service apart. */
+    const char **number = name[size] != '\0' ? text_match(import, name, "\\W?\\d{1,9}$") : NULL;
+    if (number != NULL) memcpy(name + size - strlen(number[0]), number[0], strlen(number[0]));
     while (size > 0 && !g_ascii_isalnum(name[size - 1]))
         size--;
     name[size] = '\0';
@@ -27,14 +30,15 @@ struct draft *draft_new(struct import *import, const char *name)
                             .format = import->format,
                             .path = import->path,
                             .spec = map_new(import),
-                            .supervisor = map_new(import),
                             .reasons = map_new(import),
-                            .after = list_new(import)};
+                            .after = list_new(import),
+                            .before = list_new(import)};
     draft_set_text(child, "name", child->name,
                    text_format(import, "from %s (%s)", child->path, child->format));
     g_ptr_array_add(import->children, child);
     if (import->children->len > LIMIT_MANIFEST_CHILDREN)
         import_fail(import, "a manifest may have %d children", LIMIT_MANIFEST_CHILDREN);
+    if (import->is_disabled) draft_leave_out(child, "not enabled");
     return child;
 }
 
@@ -71,11 +75,17 @@ void draft_set_stop_signal(struct draft *child, double signal, const char *why)
 
 void draft_set_delay(struct draft *child, double delay_ms, const char *why)
 {
-    draft_set_number(child, "backoff.initial_ms", delay_ms, why);
-    draft_set_number(child, "backoff.factor", 1, "the delay does not grow");
-    draft_set_number(child, "backoff.max_ms", delay_ms, why);
-    draft_set_number(child, "backoff.jitter", 0, "the delay is not random");
-    draft_lose(child, LOSS_NOTE, "backoff", "brood's first restart is immediate; later ones wait");
+    draft_set_number(child, "backoff.min_ms", delay_ms, why);
+    draft_set_number(child, "backoff.max_ms", delay_ms, "the delay does not grow");
+}
+
+void draft_set_retries(struct draft *child, double retries, double early_ms, const char *why)
+{
+    /* With 0, brood would not restart it after a long run either. */
+    if (retries < 1) draft_lose(child, LOSS_NOTE, "retries", "brood tries once more");
+    draft_set_number(child, "retries", MAX(retries, 1), why);
+    draft_set_number(child, "backoff.reset_after_ms", ceil(early_ms),
+                     "a run of this length begins the count of retries again");
 }
 
 static const char *rlimit_text(struct import *import, double value)
@@ -126,21 +136,51 @@ void draft_lose(struct draft *child, enum loss_kind kind, const char *key, const
         return;
     struct import_loss *loss = import_allocate(import, sizeof *loss);
     *loss = (struct import_loss){kind, child, text_format(import, "%.80s", key), text, false};
-    loss->leaves_out = kind == LOSS_REFUSED;
+    loss->leaves_out = kind == LOSS_REFUSED && !child->is_omitted;
     g_ptr_array_add(import->losses, loss);
+}
+
+void import_lose(struct import *import, const char *key, const char *text)
+{
+    struct draft *file = import_allocate(import, sizeof *file);
+    *file = (struct draft){.import = import,
+                           .name = import_name(import, path_name(import->path)),
+                           .path = import->path};
+    draft_lose(file, LOSS_LOST, key, "%s", text);
+}
+
+void draft_omit(struct draft *child, const char *key, const char *text)
+{
+    GPtrArray *losses = child->import->losses;
+    if (child->left_out) return;
+    draft_lose(child, LOSS_NOTE, key, "%s", text);
+    ((struct import_loss *)losses->pdata[losses->len - 1])->leaves_out = true;
+    child->left_out = child->is_omitted = true;
 }
 
 void draft_leave_out(struct draft *child, const char *key)
 {
-    GPtrArray *losses = child->import->losses;
     if (child->import->options->all) {
         draft_lose(child, LOSS_LOST, key, "brood starts it; run brood stop after brood apply");
-    } else if (!child->left_out) {
-        draft_lose(child, LOSS_NOTE, key, "left out, as %s does not start it; --all imports it",
-                   child->format);
-        ((struct import_loss *)losses->pdata[losses->len - 1])->leaves_out = true;
-        child->left_out = true;
+        return;
     }
+    draft_omit(child, key,
+               text_format(child->import, "left out, as %s does not start it; --all imports it",
+                           child->format));
+}
+
+void draft_note_once(struct draft *child, const char *key)
+{
+    draft_lose(child, LOSS_NOTE, key,
+               "it is a job, which runs when it is applied and not at each boot; move a step that "
+               "every start needs to hooks.before_start");
+}
+
+void draft_note_taken_for_job(struct draft *child, const char *key)
+{
+    draft_lose(child, LOSS_NOTE, key,
+               "taken for a job, even with --permanent: it ends for good when its node reboots, "
+               "and a rollout waits for it to complete; for a daemon, set restart: permanent");
 }
 
 void draft_note_inherited(struct draft *child)
@@ -162,4 +202,11 @@ void draft_lose_by_rule(struct draft *child, const struct loss_rule *rules, cons
     while (!text_among(key, rules->keys))
         rules++;
     if (rules->kind != LOSS_NONE) draft_lose(child, rules->kind, key, "%s", rules->text);
+}
+
+bool loss_rules_know(const struct loss_rule *rules, const char *key)
+{
+    while (!text_among(key, rules->keys))
+        rules++;
+    return strcmp(rules->keys, "*") != 0;
 }

@@ -67,7 +67,7 @@ static void judge_restart(struct draft *child)
 /* By way of its text, because an escape can put any byte into a string. */
 static bool is_accepted(const struct draft *child, struct fault *fault)
 {
-    cJSON *tree = tree_copy(child->import, child->supervisor);
+    cJSON *tree = map_new(child->import);
     cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(tree, "children"), child->spec);
     g_autofree char *text = cJSON_PrintUnformatted(tree);
     const cJSON *parsed = tree_keep(child->import, json_parse(text, strlen(text), fault));
@@ -81,7 +81,8 @@ static bool is_accepted(const struct draft *child, struct fault *fault)
 static void validate(struct draft *child)
 {
     static const char optional[] =
-        "^/children/0/(?|(limits|logs|backoff|ready)/(\\w+)$|()(description|health|groups)\\b)";
+        "^/children/0/(?|(limits|logs|backoff|ready)/"
+        "(\\w+)$|()(description|health|groups|retries|time_limit_ms)\\b)";
     struct fault fault;
     while (!child->left_out && !is_accepted(child, &fault)) {
         const char **parts = text_match(child->import, fault.field, optional);
@@ -141,8 +142,6 @@ static void place(struct order *order, struct draft *child)
         const char *obstacle =
             !g_ptr_array_find(order->sorted, first, NULL)
                 ? "they wait for each other; drop one order"
-            : first->supervisor->child != NULL || child->supervisor->child != NULL
-                ? "they have different supervisors; apply that one first"
             : order->has_temporary_daemon
                 ? "`after` would take daemons that are never restarted for jobs; use --permanent"
                 : NULL;
@@ -153,6 +152,16 @@ static void place(struct order *order, struct draft *child)
     }
     draft_set(child, "after", after, "the order of their starts");
     g_ptr_array_add(order->sorted, child);
+}
+
+/* "A before B" is "B after A". */
+static void invert_before(const struct order *order, struct draft *child)
+{
+    for (const cJSON *item = child->before->child; item != NULL; item = item->next) {
+        struct draft *later = g_hash_table_lookup(order->originals, item->valuestring);
+        if (later != NULL) list_append(later->after, child->original);
+        else draft_lose(child, LOSS_NOTE, item->valuestring, "not imported, so it does not wait");
+    }
 }
 
 static int compare_priorities(const void *a, const void *b)
@@ -168,8 +177,10 @@ static void sort(struct import *import, GHashTable *originals)
     struct order order = {originals, visited, g_ptr_array_new(), false};
     g_ptr_array_sort(all, compare_priorities);
     for (guint i = 0; i < all->len; i++) {
-        const struct draft *child = all->pdata[i];
-        if (!child->left_out && is_temporary_daemon(child)) order.has_temporary_daemon = true;
+        struct draft *child = all->pdata[i];
+        if (child->left_out) continue;
+        if (is_temporary_daemon(child)) order.has_temporary_daemon = true;
+        invert_before(&order, child);
     }
     for (guint i = 0; i < all->len; i++)
         place(&order, all->pdata[i]);

@@ -1,4 +1,5 @@
 /* formats.c — finds the services at a path, and the reader for each. */
+#include "import/service_directory.h"
 #include "import/unit.h"
 
 /* The first row that fits counts: by the file's name, and failing that by its content. */
@@ -52,7 +53,8 @@ static const char *format_of_directory(struct import *import, const char *path)
         "notification-fd", "down-signal", "timeout-kill", "timeout-finish",
         "max-death-tally", "event",       "type",         "../.s6-svscan"};
     const char *run = path_from(import, path, "run");
-    if (import->machine->kind(run) != FILE_PRESENT) return NULL;
+    if (import->machine->kind(run) != FILE_PRESENT)
+        return file_exists(import, path, "type") && file_exists(import, path, "up") ? "s6" : NULL;
     for (size_t i = 0; i < G_N_ELEMENTS(of_s6); i++)
         if (file_exists(import, path, of_s6[i])) return "s6";
     g_autoptr(GString) script = import->machine->read(run, NULL);
@@ -99,21 +101,70 @@ static const char *format_of_entry(struct import *import, const char *path)
     return alias ? NULL : format_of_file(path, NULL);
 }
 
+/* `enabled` has the names that their supervisor starts; NULL: all. A template stands for its
+ * enabled instances. */
+static void read_entry(struct import *import, const char *path, const char *format,
+                       const cJSON *enabled)
+{
+    const char *name = path_name(path), **template = text_match(import, name, "^(.*@)\\.service$");
+    bool has_instance = false;
+    for (const cJSON *item = template ? tree_first(enabled) : NULL; item; item = item->next) {
+        const char *instance = path_from(import, path_directory(import, path), item->valuestring);
+        if (!g_str_has_prefix(item->valuestring, template[1]) ||
+            !text_matches(item->valuestring, "@[^%]+\\.service$"))
+            continue;
+        has_instance = true;
+        if (!file_exists(import, "/", instance)) read_file(import, instance);
+    }
+    if (has_instance) return;
+    import->is_disabled = enabled != NULL && !list_has(enabled, name);
+    if (import->machine->kind(path) == FILE_DIRECTORY) read_as(import, path, format, NULL);
+    else read_file(import, path);
+    import->is_disabled = false;
+}
+
+/* Whether an entry that has no reader means something to the supervisor of its neighbours. */
+static bool is_unread(struct import *import, const char *path, bool among_services,
+                      const cJSON *enabled_units)
+{
+    if (import->machine->kind(path) == FILE_DIRECTORY)
+        return among_services && !service_is_bundle(import, path);
+    const char **parts = text_match(import, path, "^(.*)\\.(socket|mount|automount|swap)$");
+    /* A service reports the socket of its own name. */
+    if (parts == NULL || (text_among(parts[2], "socket") &&
+                          file_exists(import, "/", text_format(import, "%s.service", parts[1]))))
+        return false;
+    return enabled_units == NULL || list_has(enabled_units, path_name(path));
+}
+
 static void read_directory(struct import *import, const char *directory)
 {
     const char *requested = import->options->format;
     const struct format *only = requested == NULL ? NULL : format_named(import, requested);
     const cJSON *entries = file_find(import, directory, "*");
+    const cJSON *units = unit_find_enabled(import, directory);
+    const cJSON *services = service_find_enabled(import, directory);
+    cJSON *others = list_new(import);
+    bool has_services = false;
     for (const cJSON *entry = tree_first(entries); entry != NULL; entry = entry->next) {
         const char *path = entry->valuestring;
         bool is_directory = import->machine->kind(path) == FILE_DIRECTORY;
         const char *found =
             is_directory ? format_of_directory(import, path) : format_of_entry(import, path);
+        if (found == NULL) list_append(others, path);
         if (found == NULL || (only != NULL && only->read != format_named(import, found)->read))
             continue;
-        if (is_directory) read_as(import, path, found, NULL);
-        else read_file(import, path);
+        has_services = has_services || is_directory;
+        read_entry(import, path, found,
+                   is_directory                   ? services
+                   : text_among(found, "systemd") ? units
+                                                  : NULL);
     }
+    import->path = directory;
+    for (const cJSON *entry = others->child; entry != NULL; entry = entry->next)
+        if (is_unread(import, entry->valuestring, has_services, units))
+            import_lose(import, path_name(entry->valuestring),
+                        "it is not imported; check whether a service needs it");
 }
 
 void import_path(struct import *import, const char *given)

@@ -52,11 +52,12 @@ struct draft {
     const char *original; /* its name at the source, such as "nginx.service" */
     const char *format, *path;
     cJSON *spec;
-    cJSON *supervisor; /* the settings of a supervisor of its own; usually empty */
-    cJSON *reasons;    /* a field, such as "limits.pids" → why it has its value */
-    cJSON *after;      /* the original names of services that start first */
-    double priority;   /* lowest first in the manifest */
+    cJSON *reasons;  /* a field, such as "limits.pids" → why it has its value */
+    cJSON *after;    /* the original names of services that start first */
+    cJSON *before;   /* and of those that start after it */
+    double priority; /* lowest first in the manifest */
     bool is_job, left_out;
+    bool is_omitted; /* left out on purpose, so nothing in it is refused */
 };
 
 /* Set the first two members and call import_begin. It owns all that its functions return. */
@@ -70,6 +71,7 @@ struct import {
     GHashTable *reported;
     size_t bytes;
     const char *format, *path; /* being read */
+    bool is_disabled;          /* its supervisor does not start what is being read */
 };
 void import_begin(struct import *import);
 void import_end(struct import *import);
@@ -83,7 +85,7 @@ void import_finish(struct import *import);
 
 /* The results, after import_finish. */
 const char *import_yaml(struct import *import);
-const char *import_json(struct import *import); /* a manifest, or an array of several */
+const char *import_json(struct import *import);
 const char *import_losses_text(struct import *import);
 const char *import_losses_json(struct import *import);
 enum loss_kind import_worst_loss(const struct import *import);

@@ -12,11 +12,13 @@ import_libimport_a_SOURCES = \
 	import/procfile.c \
 	import/reader.c import/reader.h \
 	import/running.c \
-	import/service_directory.c \
+	import/service_directory.c import/service_directory.h \
+	import/service_tree.c \
 	import/supervisord.c \
 	import/systemd.c \
 	import/unit.h \
 	import/unit_commands.c \
+	import/unit_enabled.c \
 	import/unit_file.c \
 	import/unit_values.c \
 	import/words.c

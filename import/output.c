@@ -93,38 +93,20 @@ static void write_fields(GString *yaml, const struct draft *child, const cJSON *
 
 const char *import_yaml(struct import *import)
 {
-    GString *shared = g_string_new(NULL);
-    g_autoptr(GString) own = g_string_new(NULL);
+    GString *yaml = g_string_new("---\nchildren:");
     for (guint i = 0; i < import->children->len; i++) {
         const struct draft *child = import->children->pdata[i];
-        GString *yaml = child->supervisor->child == NULL ? shared : own;
-        if (yaml == own || shared->len == 0) {
-            write_fields(g_string_append(yaml, "---\n"), child, child->supervisor, "", 0);
-            g_string_append(yaml, "children:");
-        }
         write_fields(g_string_append_c(yaml, '\n'), child, child->spec, "", 4);
     }
-    return text_keep(import, g_string_free(g_string_append(shared, own->str), FALSE));
+    return text_keep(import, g_string_free(yaml, FALSE));
 }
 
 const char *import_json(struct import *import)
 {
-    cJSON *manifests = list_new(import), *shared = map_new(import), *own = list_new(import);
-    cJSON *children = cJSON_AddArrayToObject(shared, "children");
-    for (guint i = 0; i < import->children->len; i++) {
-        const struct draft *child = import->children->pdata[i];
-        cJSON *list = children;
-        if (child->supervisor->child != NULL) {
-            cJSON *manifest = cJSON_Duplicate(child->supervisor, true);
-            list = cJSON_AddArrayToObject(manifest, "children");
-            cJSON_AddItemToArray(own, manifest);
-        }
-        cJSON_AddItemReferenceToArray(list, child->spec);
-    }
-    if (children->child != NULL) cJSON_AddItemReferenceToArray(manifests, shared);
-    list_extend(manifests, own);
-    bool single = cJSON_GetArraySize(manifests) == 1;
-    return text_keep(import, cJSON_PrintUnformatted(single ? manifests->child : manifests));
+    cJSON *manifest = map_new(import), *children = cJSON_AddArrayToObject(manifest, "children");
+    for (guint i = 0; i < import->children->len; i++)
+        cJSON_AddItemReferenceToArray(children, ((struct draft *)import->children->pdata[i])->spec);
+    return text_keep(import, cJSON_PrintUnformatted(manifest));
 }
 
 /* ------------------------------------------------------------------ losses */

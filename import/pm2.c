@@ -6,10 +6,11 @@
 static const struct loss_rule rules[] = {
     {"name script args interpreter node_args cwd env env_* port user gid instances exec_mode "
      "increment_var instance_var autostart autorestart stop_exit_codes restart_delay namespace "
-     "exp_backoff_restart_delay kill_timeout treekill filter_env ignore_watch watch_* vizion",
+     "exp_backoff_restart_delay kill_timeout treekill filter_env ignore_watch watch_* vizion "
+     "max_restarts min_uptime",
      LOSS_NONE, NULL},
-    {"max_restarts min_uptime", LOSS_LOST,
-     "brood goes on trying; to give up, set max_restarts of a supervisor"},
+    {"pmx automation trace source_map_support force", LOSS_LOST,
+     "brood has no such setting; check whether the program needs it"},
     {"wait_ready listen_timeout shutdown_with_message", LOSS_LOST,
      "process.send does not exist without pm2; guard its use, and set ready to tcp or http"},
     {"max_memory_restart", LOSS_LOST,
@@ -18,7 +19,7 @@ static const struct loss_rule rules[] = {
     {"cron_restart cron", LOSS_LOST, "brood has no calendar; run brood restart from cron"},
     {"out* err* log* merge_logs combine_logs disable_logs time", LOSS_NOTE,
      "brood keeps the output itself; read it with brood logs"},
-    {"*", LOSS_LOST, "brood has no such setting; check whether the program needs it"},
+    LOSS_RULE_UNKNOWN,
 };
 
 static const char *const aliases[][2] = {
@@ -81,6 +82,20 @@ static const char *interpreter_of(struct import *import, const char *script)
     return content != NULL && strlen(content->str) == content->len ? "node" : "none";
 }
 
+/* An interpreter does not search the PATH for its script, so pm2 does that for it. */
+static const char *find_in_path(struct draft *child, const char *script)
+{
+    struct import *import = child->import;
+    const cJSON *path = text_split(import, json_string(import_environment(import), "PATH"), ":");
+    for (const cJSON *item = path->child; item != NULL; item = item->next) {
+        if (*item->valuestring != '/') continue;
+        const char *found = list_text(file_find(import, item->valuestring, script), 0);
+        if (found != NULL) return found;
+    }
+    draft_lose(child, LOSS_LOST, "script", "it is neither in cwd nor on the PATH; write its path");
+    return script;
+}
+
 static void convert_command(struct draft *child, const cJSON *app)
 {
     struct import *import = child->import;
@@ -92,11 +107,13 @@ static void convert_command(struct draft *child, const cJSON *app)
         if (json_member(app, "args") != NULL)
             draft_lose(child, LOSS_NOTE, "args", "pm2 ignores them if script has a blank");
     } else {
-        bool in_path = strpbrk(script, "/.") == NULL && !file_exists(import, cwd, script);
+        bool in_path =
+            strpbrk(script, "/.") == NULL && tree_first(file_find(import, cwd, script)) == NULL;
         const char *program = in_path ? script : path_from(import, cwd, script);
         const char *interpreter =
             json_string(app, "interpreter") ?: interpreter_of(import, program);
         if (strcmp(interpreter, "none") != 0) {
+            if (in_path) program = find_in_path(child, script);
             list_append(words, interpreter);
             list_extend(words, get_words(import, app, "node_args"));
         }
@@ -146,6 +163,25 @@ static void convert_environment(struct draft *child, const cJSON *app, int insta
     draft_note_inherited(child);
 }
 
+/* pm2 counts the runs shorter than min_uptime, but only for max_restarts * min_uptime. */
+static void convert_retries(struct draft *child, const cJSON *app, double delay_ms, bool grows)
+{
+    static const struct scale units[] = {{"s", 1e3}, {"m", 60e3}, {"h", 3600e3}, {NULL, 1}};
+    struct import *import = child->import;
+    const char *starts = get(import, app, "max_restarts"), *uptime = get(import, app, "min_uptime");
+    double count = text_integer(starts ?: "16", 10), early_ms = text_sum(uptime ?: "1000", units);
+    bool is_set = starts != NULL || uptime != NULL;
+    if (grows || isnan(count) || isnan(early_ms)) {
+        draft_lose(child, is_set ? LOSS_LOST : LOSS_NOTE, "max_restarts",
+                   "brood goes on trying; to give up, set retries");
+    } else if ((count - 1) * delay_ms < count * early_ms &&
+               (is_set || draft_keeps_default(
+                              child, "max_restarts",
+                              "pm2 gives up after 16 early exits, brood backs off and goes on"))) {
+        draft_set_retries(child, count - 1, early_ms, "max_restarts, less the first start");
+    }
+}
+
 static void convert_life(struct draft *child, const cJSON *app)
 {
     static const char growing[] = "exp_backoff_restart_delay";
@@ -154,22 +190,24 @@ static void convert_life(struct draft *child, const cJSON *app)
     child->is_job = cJSON_IsFalse(json_member(app, "autorestart"));
     if (child->is_job) {
         draft_set_text(child, "restart", "temporary", "autorestart: false");
+        draft_note_taken_for_job(child, "autorestart");
     } else {
         if (codes->child != NULL) draft_set_text(child, "restart", "transient", "stop_exit_codes");
         else draft_set_text(child, "restart", "permanent", "pm2 restarts after any exit");
         draft_set_exit_codes(child, codes, "stop_exit_codes");
-        draft_lose(child, LOSS_NOTE, "autorestart",
-                   "pm2 gives up after 16 early exits; brood backs off and goes on");
     }
     double first_ms = get_ms(import, app, growing), delay_ms = get_ms(import, app, "restart_delay");
     if (first_ms > 0) {
-        draft_set_delay(child, first_ms, growing);
+        draft_set_number(child, "backoff.min_ms", first_ms, growing);
+        draft_set_number(child, "backoff.initial_ms", floor(1.5 * first_ms), growing);
+        draft_set_number(child, "backoff.jitter", 0, "the delay is not random");
         draft_set_number(child, "backoff.factor", 1.5, growing);
         draft_set_number(child, "backoff.max_ms", 15000, growing);
         draft_set_number(child, "backoff.reset_after_ms", 30000, growing);
     } else if (delay_ms > 0) {
         draft_set_delay(child, delay_ms, "restart_delay");
     }
+    if (!child->is_job) convert_retries(child, app, delay_ms, first_ms > 0);
     double stop_ms = get_ms(import, app, "kill_timeout");
     draft_set_text(child, "stop_signal", "SIGINT", "pm2's signal");
     if (stop_ms > 0) draft_set_number(child, "shutdown_ms", stop_ms, "kill_timeout");
@@ -223,7 +261,8 @@ static void read_app(struct import *import, cJSON *app)
         if (requested <= 0)
             draft_lose(child, LOSS_NOTE, "instances", "counted by this machine's processors");
         for (const cJSON *item = app->child; item != NULL; item = item->next)
-            if (!cJSON_IsFalse(item)) draft_lose_by_rule(child, rules, item->string);
+            if (!cJSON_IsFalse(item) || !loss_rules_know(rules, item->string))
+                draft_lose_by_rule(child, rules, item->string);
     }
 }
 
@@ -254,6 +293,11 @@ void pm2_read(struct import *import, const char *text)
 {
     cJSON *file = parse(import, text);
     cJSON *apps = json_member(file, "apps") ?: json_member(file, "pm2") ?: file;
+    /* `deploy` is for another command of pm2. */
+    for (const cJSON *item = apps != file ? tree_first(file) : NULL; item; item = item->next)
+        if (item != apps && !text_among(item->string, "deploy $schema") &&
+            strcmp(path_name(import->path), "package.json") != 0)
+            import_lose(import, item->string, LOSS_UNKNOWN);
     if (!cJSON_IsArray(apps)) {
         read_app(import, apps);
         return;

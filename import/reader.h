@@ -100,8 +100,11 @@ void draft_set_text(struct draft *child, const char *field, const char *text, co
 void draft_set_number(struct draft *child, const char *field, double number, const char *why);
 void draft_set_true(struct draft *child, const char *field, const char *why);
 void draft_set_stop_signal(struct draft *child, double signal, const char *why);
-/* The same delay before every restart. */
+/* The same delay before every restart, whatever the exit and however long the run. */
 void draft_set_delay(struct draft *child, double delay_ms, const char *why);
+/* Give up after `retries` restarts in a row, each after a run shorter than `early_ms`. NAN for that
+ * keeps brood's default. */
+void draft_set_retries(struct draft *child, double retries, double early_ms, const char *why);
 /* `name` as in "nofile"; INFINITY is no limit. */
 void draft_set_rlimit(struct draft *child, const char *name, double soft, double hard,
                       const char *why);
@@ -112,20 +115,33 @@ void draft_set_exit_codes(struct draft *child, const cJSON *codes, const char *k
  * never holds the value of a variable. */
 void draft_lose(struct draft *child, enum loss_kind kind, const char *key, const char *format, ...)
     G_GNUC_PRINTF(4, 5);
+/* Reports a part of the input that belongs to no child, under the name of the file being read. */
+void import_lose(struct import *import, const char *key, const char *text);
+/* Leaves out a service that is not needed, with a note. */
+void draft_omit(struct draft *child, const char *key, const char *text);
 /* For a service that its supervisor would not start either. */
 void draft_leave_out(struct draft *child, const char *key);
+/* For a step that its supervisor runs at each boot. */
+void draft_note_once(struct draft *child, const char *key);
+/* For a service that is a job only because its supervisor does not restart it. */
+void draft_note_taken_for_job(struct draft *child, const char *key);
 void draft_note_inherited(struct draft *child);
 /* Whether to write a default of the source that brood does not share; if not, notes `difference`.
  */
 bool draft_keeps_default(struct draft *child, const char *key, const char *difference);
 
-/* What it means that settings are not imported. A table ends with a row for "*". */
+/* What it means that settings are not imported. A table ends with LOSS_RULE_UNKNOWN, so that
+ * whatever a reader does not understand fails --strict. */
 struct loss_rule {
     const char *keys; /* for text_among */
     enum loss_kind kind;
     const char *text;
 };
+#define LOSS_UNKNOWN "the import does not know it; check whether the program needs it"
+#define LOSS_RULE_UNKNOWN {"*", LOSS_LOST, LOSS_UNKNOWN}
 void draft_lose_by_rule(struct draft *child, const struct loss_rule *rules, const char *key);
+/* Whether a row other than the last one has the key. */
+bool loss_rules_know(const struct loss_rule *rules, const char *key);
 
 /* ----------------------------------------------------------------- words.c */
 

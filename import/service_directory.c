@@ -1,27 +1,38 @@
-/* service_directory.c — a directory with a `run` program, for runit, s6 or daemontools. */
-#include "import/reader.h"
+/* service_directory.c — one service of runit, s6, s6-rc or daemontools: a directory with a `run`
+ * program, or with the `up` script of a oneshot. */
+#include "import/service_directory.h"
 
-static const struct {
-    const char *pattern, *formats;
-    enum loss_kind kind;
-    const char *text;
-} extras[] = {
-    {"finish", "runit s6", LOSS_LOST,
-     "it is not run; if it can do without its arguments, add it to hooks.after_stop"},
-    {"control/?", "runit", LOSS_LOST, "it is not run; set stop_signal or reload instead"},
-    {"notification-fd", "s6", LOSS_LOST,
+/* For the entries of the directory, by their names. */
+#define COMMON_RULES                                                                               \
+    {"run down env data supervise README*", LOSS_NONE, NULL},                                      \
+        {"log", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},              \
+        {"finish", LOSS_LOST,                                                                      \
+         "it is not run; if it can do without its arguments, add it to hooks.after_stop"}
+
+static const struct loss_rule runit_rules[] = {
+    COMMON_RULES,
+    {"control", LOSS_LOST, "its scripts are not run; set stop_signal or reload instead"},
+    {"check", LOSS_NOTE, "only sv ran it; it could become ready.command"},
+    LOSS_RULE_UNKNOWN,
+};
+
+static const struct loss_rule s6_rules[] = {
+    COMMON_RULES,
+    {"type up event down-signal timeout-kill timeout-finish timeout-up timeout-down dependencies "
+     "dependencies.d consumer-for pipeline-name",
+     LOSS_NONE, NULL},
+    {"notification-fd", LOSS_LOST,
      "that descriptor is not open; remove its use from run, and set ready"},
-    {"check", "runit", LOSS_NOTE, "only sv ran it; it could become ready.command"},
-    {"log/run", "*", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
-    {"max-death-tally", "s6", LOSS_NOTE, "it limits nothing by itself, and is left out"},
+    {"producer-for", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
+    {"max-death-tally", LOSS_NOTE, "it limits nothing by itself, and is left out"},
+    LOSS_RULE_UNKNOWN,
 };
 
 /* The variables in the directory that `run` gives to chpst -e, envdir or s6-envdir. */
-static void convert_environment(struct draft *child)
+static void convert_environment(struct draft *child, const char *run)
 {
     struct import *import = child->import;
-    g_autoptr(GString) run = import->machine->read(path_from(import, child->path, "run"), NULL);
-    const char **use = text_match(import, run == NULL ? NULL : run->str,
+    const char **use = text_match(import, run,
                                   "(?m)^[^#\n]*?(?:chpst(?: +-[^e ]\\S*(?: +[^- ]\\S*)?)* +-e "
                                   "*|envdir +)([\\w./][\\w./-]*)\\s");
     if (use == NULL) return;
@@ -41,45 +52,103 @@ static void convert_environment(struct draft *child)
     draft_set(child, "env", env, text_format(import, "%s, which run reads again", use[1]));
 }
 
-static void convert_s6(struct draft *child)
+/* The content of one of s6's files with a single value; empty if it is missing. */
+static const char *read_setting(const struct draft *child, const char *name)
+{
+    return text_strip(child->import, file_optional(child->import, child->path, name) ?: "");
+}
+
+static void convert_s6_longrun(struct draft *child, const char *run)
+{
+    g_autofree char *upper = g_ascii_strup(read_setting(child, "down-signal"), -1);
+    draft_set_stop_signal(child, text_signal(upper), "down-signal");
+    double timeout_ms = text_integer(read_setting(child, "timeout-kill"), 10);
+    if (timeout_ms > 0) draft_set_number(child, "shutdown_ms", timeout_ms, "timeout-kill");
+    if (*read_setting(child, "consumer-for") == '\0') return;
+    if (text_matches(run, "\\b(s6-log|logutil-service)\\b"))
+        draft_omit(child, "consumer-for", "left out, as brood keeps the output itself");
+    else
+        draft_lose(child, LOSS_REFUSED, "consumer-for",
+                   "brood pipes no child into another; write the pipeline as one command");
+}
+
+static void convert_daemon(struct draft *child, const char *run, bool is_s6)
 {
     struct import *import = child->import;
-    const char *signal = file_optional(import, child->path, "down-signal") ?: "";
-    const char *timeout = file_optional(import, child->path, "timeout-kill") ?: "";
-    g_autofree char *upper = g_ascii_strup(text_strip(import, signal), -1);
-    draft_set_stop_signal(child, text_signal(upper), "down-signal");
-    double timeout_ms = text_integer(text_strip(import, timeout), 10);
-    if (timeout_ms > 0) draft_set_number(child, "shutdown_ms", timeout_ms, "timeout-kill");
-    const cJSON *needed = file_find(import, child->path, "dependencies.d/*");
-    for (const cJSON *path = tree_first(needed); path != NULL; path = path->next)
-        list_append(child->after, path_name(path->valuestring));
+    const char *format = child->format, *pace = "one start a second at most";
+    cJSON *command = list_new(import);
+    list_append(command, "./run");
+    if (is_s6) list_append(command, path_name(child->path));
+    draft_set(child, "command", command, text_format(import, "as %s starts it", format));
+    convert_environment(child, run);
+    draft_set_text(child, "restart", "permanent", "whatever its exit code");
+    draft_set_number(child, "backoff.initial_ms", 1000, pace);
+    draft_set_number(child, "backoff.factor", 1, "the delay does not grow");
+    draft_set_number(child, "backoff.max_ms", 1000, pace);
+    draft_set_number(child, "backoff.jitter", 0, "the delay is not random");
+    draft_set_number(child, "shutdown_ms", -1, text_format(import, "%s never kills", format));
+    if (is_s6) convert_s6_longrun(child, run);
+    if (file_exists(import, child->path, "down")) draft_leave_out(child, "down");
+}
+
+/* An execline script without its comments. */
+static const char *read_script(const struct draft *child, const char *name)
+{
+    struct import *import = child->import;
+    cJSON *kept = list_new(import);
+    for (const cJSON *line = text_lines(import, read_setting(child, name))->child; line;
+         line = line->next)
+        if (!text_matches(line->valuestring, "^\\s*(#|$)")) list_append(kept, line->valuestring);
+    return list_join(import, kept, "\n");
+}
+
+static void convert_oneshot(struct draft *child, const char *up)
+{
+    /* An empty one is a milestone for others to depend on. Plain words need no execline. */
+    const char *words = *up == '\0' ? "true" : strpbrk(up, "\"{}\\#") ? "execlineb -P ./up" : up;
+    double timeout_ms = text_integer(read_setting(child, "timeout-up"), 10);
+    child->is_job = true;
+    draft_set(child, "command", text_split(child->import, words, BLANKS), "up");
+    draft_set_text(child, "restart", "temporary", "its type is oneshot");
+    if (timeout_ms > 0) draft_set_number(child, "time_limit_ms", timeout_ms, "timeout-up");
+    draft_note_once(child, "type");
+    if (*read_script(child, "down") != '\0')
+        draft_lose(child, LOSS_LOST, "down", "it is not run; make it a job of its own");
+}
+
+/* A file that the service's own script names is that script's business. */
+static void judge_entries(struct draft *child, const struct loss_rule *rules, const char *script)
+{
+    const cJSON *paths = file_find(child->import, child->path, "*");
+    for (const cJSON *path = tree_first(paths); path != NULL; path = path->next) {
+        const char *name = path_name(path->valuestring);
+        g_autofree char *valid = g_utf8_make_valid(name, -1);
+        g_autofree char *literal = g_regex_escape_string(valid, -1);
+        g_autofree char *mention = g_strdup_printf("(?<![\\w.-])%s(?![\\w.-])", literal);
+        if (loss_rules_know(rules, name) || !text_matches(script, mention))
+            draft_lose_by_rule(child, rules, name);
+    }
 }
 
 void service_directory_read(struct import *import, const char *text G_GNUC_UNUSED)
 {
-    const char *name = path_name(import->path), *format = import->format;
-    struct draft *child = draft_new(import, import->options->name ?: name);
-    bool is_s6 = strcmp(format, "s6") == 0;
-    cJSON *command = list_new(import);
-    list_append(command, "./run");
-    if (is_s6) list_append(command, name);
-    draft_set(child, "command", command, text_format(import, "as %s starts it", format));
-    draft_set_text(child, "cwd", child->path, "the service directory");
-    convert_environment(child);
-    draft_note_inherited(child);
-    draft_set_text(child, "restart", "permanent", "whatever its exit code");
-    draft_set_delay(child, 1000, "one start a second at most");
-    draft_set_number(child, "shutdown_ms", -1, text_format(import, "%s never kills", format));
-    if (is_s6) convert_s6(child);
-    draft_lose(child, LOSS_NOTE, "run", "%s lets subprocesses outlive it; brood ends them", format);
-    for (size_t i = 0; i < G_N_ELEMENTS(extras); i++) {
-        if (!text_among(format, extras[i].formats)) continue;
-        const cJSON *paths = file_find(import, child->path, extras[i].pattern);
-        for (const cJSON *path = tree_first(paths); path != NULL; path = path->next) {
-            /* Each pattern is as long as what it matches. */
-            const char *file = strchr(path->valuestring, '\0') - strlen(extras[i].pattern);
-            draft_lose(child, extras[i].kind, file, "%s", extras[i].text);
-        }
+    struct draft *child = draft_new(import, import->options->name ?: path_name(import->path));
+    bool is_s6 = strcmp(import->format, "s6") == 0;
+    const char *type = is_s6 ? read_setting(child, "type") : "";
+    g_autoptr(GString) run = import->machine->read(path_from(import, child->path, "run"), NULL);
+    const char *script = run != NULL ? run->str : "";
+    if (text_among(type, "oneshot")) {
+        script = read_script(child, "up");
+        convert_oneshot(child, script);
+    } else {
+        convert_daemon(child, script, is_s6);
     }
-    if (file_exists(import, child->path, "down")) draft_leave_out(child, "down");
+    if (*type != '\0' && !text_among(type, "oneshot longrun"))
+        draft_lose(child, LOSS_REFUSED, "type", "it is neither oneshot nor longrun");
+    draft_set_text(child, "cwd", child->path, "the service directory");
+    draft_note_inherited(child);
+    draft_lose(child, LOSS_NOTE, "run", "%s lets subprocesses outlive it; brood ends them",
+               child->format);
+    if (is_s6) list_extend(child->after, service_dependencies(import, child->path));
+    judge_entries(child, is_s6 ? s6_rules : runit_rules, script);
 }

@@ -10,18 +10,32 @@ struct section {
     cJSON *names; /* for %(name)s */
 };
 
+static const char imported_keys[] =
+    "command process_name numprocs numprocs_start environment directory user umask priority "
+    "autostart autorestart exitcodes startsecs startretries stopsignal stopwaitsecs stopasgroup "
+    "killasgroup stdout_logfile_maxbytes stdout_logfile_backups redirect_stderr";
+
+/* For the keys of a program. */
 static const struct loss_rule rules[] = {
-    {"command process_name numprocs numprocs_start environment directory user umask priority "
-     "autostart autorestart exitcodes startsecs stopsignal stopwaitsecs stopasgroup killasgroup "
-     "stdout_logfile_maxbytes stdout_logfile_backups redirect_stderr",
-     LOSS_NONE, NULL},
-    {"startretries", LOSS_LOST,
-     "brood goes on trying; to give up, set max_restarts of a supervisor"},
+    {imported_keys, LOSS_NONE, NULL},
     {"stdout_logfile stderr_logfile* stdout_syslog stderr_syslog", LOSS_NOTE,
      "brood keeps both streams in its own log; read it with brood logs"},
     {"stdout_capture* stderr_capture* stdout_events* stderr_events* serverurl", LOSS_LOST,
      "brood does not speak supervisord's protocols; see brood events"},
-    {"*", LOSS_NOTE, "supervisord ignores this key, and so does the import"},
+    LOSS_RULE_UNKNOWN,
+};
+
+/* The other sections, with the keys that are imported or that concern only supervisord itself. */
+static const struct {
+    const char *names, *keys;
+} sections[] = {
+    {"supervisord", "environment directory user umask minfds nodaemon logfile* loglevel pidfile "
+                    "silent identifier nocleanup childlogdir strip_ansi"},
+    {"group:*", "programs priority"},
+    {"include", "files"},
+    {"program:* eventlistener:* fcgi-program:* DEFAULT supervisorctl unix_http_server "
+     "inet_http_server rpcinterface:* ctlplugin:*",
+     "*"},
 };
 
 /* ------------------------------------------------------------------ syntax */
@@ -199,6 +213,53 @@ static cJSON *read_environment(const struct section *section, const char *text)
     return env;
 }
 
+/* Adds to `names` each X of a program's %(ENV_X)s that no `environment` of the file sets. */
+static void find_inherited(const struct section *program, cJSON *names)
+{
+    struct import *import = program->import;
+    const char *set =
+        text_format(import, "%s,%s", raw(program, "environment") ?: "",
+                    json_string(json_member(program->file, "supervisord"), "environment") ?: "");
+    for (const cJSON *key = text_split(import, imported_keys, " ")->child; key; key = key->next) {
+        const char *text = raw(program, key->valuestring), **parts;
+        for (; (parts = text_match(import, text, "^[^%]*+%(?:%|\\(ENV_(\\w{1,200})\\))?")) != NULL;
+             text += strlen(parts[0]))
+            if (*parts[1] != '\0' && !list_has(names, parts[1]) &&
+                !text_matches(set, text_format(import, "(^|[,\\s])%s\\s*=", parts[1])))
+                list_append(names, parts[1]);
+    }
+}
+
+/* Names all missing variables at once, where expand would stop at the first. */
+static void require_variables(const struct section *global)
+{
+    struct import *import = global->import;
+    cJSON *names = list_new(import), *missing = list_new(import);
+    for (const cJSON *item = global->file->child; item && !import->error; item = item->next)
+        if (g_str_has_prefix(item->string, "program:"))
+            find_inherited(&(struct section){import, global->file, item->string, NULL}, names);
+    for (const cJSON *name = names->child; name != NULL; name = name->next) {
+        const char *key = text_format(import, "ENV_%s", name->valuestring);
+        if (json_member(global->names, key) == NULL) list_append(missing, key);
+    }
+    if (missing->child != NULL)
+        import_fail(import, "%s %s not set; --env NAME=VALUE sets ENV_NAME",
+                    list_join(import, missing, ", "), missing->child->next ? "are" : "is");
+}
+
+static void note_inherited_values(struct draft *child, const struct section *program)
+{
+    cJSON *names = list_new(child->import), *given = list_new(child->import);
+    find_inherited(program, names);
+    for (char **each = child->import->options->env; each != NULL && *each != NULL; each++)
+        list_append(given, text_format(child->import, "%.*s", (int)strcspn(*each, "="), *each));
+    for (const cJSON *name = names->child; name != NULL; name = name->next)
+        if (!list_has(given, name->valuestring))
+            draft_lose(child, LOSS_LOST, text_format(child->import, "ENV_%s", name->valuestring),
+                       "the manifest has your value, not supervisord's; confirm or set it with "
+                       "--env NAME[=VALUE]");
+}
+
 /* ---------------------------------------------------------------- programs */
 
 static void convert_process(struct draft *child, const struct section *program,
@@ -229,6 +290,26 @@ static void convert_process(struct draft *child, const struct section *program,
     if (files > 1024) draft_set_rlimit(child, "nofile", files, files, why(global, "minfds"));
 }
 
+/* Only an exit within `start_ms` counts as a failed start. */
+static void convert_retries(struct draft *child, const struct section *program, double start_ms)
+{
+    static const char key[] = "startretries";
+    double retries = get_number(program, key, as_integer, 3);
+    if (child->is_job) {
+        if (retries > 0)
+            draft_lose(child, raw(program, key) != NULL ? LOSS_LOST : LOSS_NOTE, key,
+                       "supervisord repeats a job that ends within startsecs; it now runs once");
+        return;
+    }
+    if (raw(program, key) == NULL &&
+        !draft_keeps_default(child, key,
+                             "supervisord gives up after 3 retries, brood backs off and goes on"))
+        return;
+    draft_set_retries(child, retries, start_ms, why(program, key));
+    draft_set_number(child, "backoff.min_ms", 1000, "supervisord retries after 1 s");
+    draft_set_number(child, "backoff.initial_ms", 2000, "and then after 2 s");
+}
+
 static void convert_life(struct draft *child, const struct section *program)
 {
     const char *policy = policies[(int)get_number(program, "autorestart", as_policy, 2)];
@@ -240,13 +321,8 @@ static void convert_life(struct draft *child, const struct section *program)
                          "exitcodes");
     if (start_ms > 0)
         draft_set_number(child, "ready.stable_ms", start_ms, why(program, "startsecs"));
-    if (get_number(program, "startretries", as_integer, 3) > 0 && start_ms > 0) {
-        draft_lose(child, LOSS_NOTE, child->is_job ? "autorestart" : "startsecs", "%s",
-                   child->is_job
-                       ? "supervisord repeats a job that ends within startsecs; it now runs once"
-                       : "supervisord gives up after startretries early exits; brood backs off "
-                         "and goes on");
-    }
+    if (start_ms > 0) convert_retries(child, program, start_ms);
+    if (child->is_job) draft_note_taken_for_job(child, "autorestart");
     draft_set_stop_signal(child, get_number(program, "stopsignal", text_signal, NAN),
                           why(program, "stopsignal"));
     draft_set_number(child, "shutdown_ms", MAX(stop_ms, 0), why(program, "stopwaitsecs"));
@@ -267,8 +343,20 @@ static void convert_logs(struct draft *child, const struct section *program)
     double size = get_number(program, size_key, as_size, defaults ? as_size("50MB") : NAN);
     double keep = get_number(program, keep_key, as_integer, defaults ? 10 : NAN);
     if (size != 0) draft_set_number(child, "logs.max_bytes", size, why(program, size_key));
-    else draft_lose(child, LOSS_LOST, size_key, "brood always rotates; set logs.max_bytes");
+    else if (!text_matches(raw(program, "stdout_logfile"), "^(/dev/|/proc/|(?i:none|syslog)$)"))
+        draft_lose(child, LOSS_LOST, size_key, "brood always rotates; set logs.max_bytes");
     draft_set_number(child, "logs.keep", keep, why(program, keep_key));
+}
+
+/* To supervisord a name need be unique only within its group: mail:00. */
+static const char *full_name(const struct section *program, const char *name)
+{
+    const char *group = json_string(program->names, "group_name");
+    bool is_numbered = text_matches(raw(program, "process_name"), "%\\(process_num\\)");
+    if (!is_numbered || strstr(name, group) != NULL ||
+        strstr(name, json_string(program->names, "program_name")) != NULL)
+        return name;
+    return text_format(program->import, "%s-%s", group, name);
 }
 
 static struct draft *read_process(const struct section *program, const struct section *global,
@@ -278,7 +366,7 @@ static struct draft *read_process(const struct section *program, const struct se
     cJSON *env = tree_copy(import, global_env);
     map_extend(env, read_environment(program, get(program, "environment")));
     const char *name = get(program, "process_name") ?: json_string(program->names, "program_name");
-    struct draft *child = draft_new(import, name);
+    struct draft *child = draft_new(import, full_name(program, name));
     const char *command = get(program, "command") ?: "";
     cJSON *words = words_split(import, &command, QUOTING_SHLEX);
     if (command == NULL) refuse(program, "command", "a quote is open; ' ;' and ' #' end a line");
@@ -290,10 +378,13 @@ static struct draft *read_process(const struct section *program, const struct se
     }
     draft_set(child, "env", env, "environment=");
     draft_note_inherited(child);
+    note_inherited_values(child, program);
     convert_process(child, program, global);
     convert_life(child, program);
     convert_logs(child, program);
     for (const cJSON *key = json_member(program->file, program->name)->child; key; key = key->next)
+        draft_lose_by_rule(child, rules, key->string);
+    for (const cJSON *key = tree_first(json_member(program->file, "DEFAULT")); key; key = key->next)
         draft_lose_by_rule(child, rules, key->string);
     return child;
 }
@@ -338,6 +429,19 @@ static void read_program(const struct section *global, const char *title, const 
     }
 }
 
+static void judge_section(struct import *import, const cJSON *section)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(sections); i++) {
+        if (!text_among(section->string, sections[i].names)) continue;
+        for (const cJSON *key = section->child; key != NULL; key = key->next)
+            if (!text_among(key->string, sections[i].keys))
+                import_lose(import, text_format(import, "[%s] %s", section->string, key->string),
+                            LOSS_UNKNOWN);
+        return;
+    }
+    import_lose(import, text_format(import, "[%s]", section->string), LOSS_UNKNOWN);
+}
+
 void supervisord_read(struct import *import, const char *text)
 {
     cJSON *file = map_new(import), *names = map_new(import);
@@ -354,12 +458,14 @@ void supervisord_read(struct import *import, const char *text)
         for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
             parse(import, file, path->valuestring, file_text(import, path->valuestring));
     }
+    require_variables(&global);
     /* supervisord expands this one value twice. */
     const cJSON *env =
         read_environment(&global, expand(&global, "environment", get(&global, "environment")));
     for (const cJSON *item = file->child; item != NULL && !import->error; item = item->next) {
         const char **other = text_match(import, item->string, "^(eventlistener|fcgi-program):(.*)");
         if (g_str_has_prefix(item->string, "program:")) read_program(&global, item->string, env);
+        judge_section(import, item);
         if (other == NULL) continue;
         draft_lose(draft_new(import, other[2]), LOSS_REFUSED, other[1], "%s",
                    *other[1] == 'e' ? "it needs supervisord's events; let it read brood events"

@@ -9,12 +9,15 @@ static const char confinement[] =
     "RemoveIPC KeyringMode AppArmorProfile SELinuxContext SmackProcessLabel SocketBind* MountFlags";
 static const char less_confined[] = "it runs without; brood's sandbox has no such setting";
 static const char no_socket[] = "brood passes no sockets; make the program listen by itself";
+static const char no_mounts[] =
+    "brood does not wait for mounts; test for them in hooks.before_start";
+static const char unrelated[] = "brood starts, stops and reloads each child by itself";
 
 /* For the lines that nothing below reads. */
 static const struct loss_rule rules[] = {
     {"X-* Documentation SourcePath DefaultDependencies Syslog* GuessMainPID NonBlocking BusName "
      "CPUAccounting MemoryAccounting TasksAccounting IOAccounting IPAccounting IgnoreOnIsolate "
-     "CollectMode ExecSearchPath",
+     "CollectMode ExecSearchPath WantedBy Alias Also DefaultInstance",
      LOSS_NONE, NULL},
     {confinement, LOSS_UNCONFINED, less_confined},
     {"RootDirectory RootImage", LOSS_REFUSED, "brood changes no root; start it through chroot"},
@@ -23,17 +26,16 @@ static const struct loss_rule rules[] = {
      "brood starts it regardless; choose nodes with placement.require, or test in a hook"},
     {"RestartPreventExitStatus", LOSS_LOST,
      "brood restarts after these too, unless it is transient and they are in success_exit_codes"},
-    {"RestartForceExitStatus", LOSS_LOST, "only the restart policy counts; choose a wider one"},
     {"LoadCredential* SetCredential* ImportCredential", LOSS_LOST,
      "there is no directory of credentials; use secrets"},
     {"PassEnvironment", LOSS_LOST, "nothing is inherited; pass each with --env NAME=VALUE"},
     {"IOScheduling* CPUScheduling* CPUAffinity", LOSS_LOST,
      "put ionice, chrt or taskset in front of the command"},
     {"RuntimeMaxSec", LOSS_LOST, "put timeout(1) in front of the command"},
-    {"Before Conflicts PartOf RequiresMountsFor ReloadPropagatedFrom PropagatesReloadTo", LOSS_NOTE,
-     "brood knows nothing of other units; order children with `after`"},
+    {"RequiresMountsFor WantsMountsFor", LOSS_LOST, no_mounts},
+    {"ReloadPropagatedFrom PropagatesReloadTo", LOSS_LOST, unrelated},
     {"NotifyAccess", LOSS_NOTE, "brood hears every process of a child"},
-    {"*", LOSS_LOST, "brood has no such setting; check whether the program needs it"},
+    LOSS_RULE_UNKNOWN,
 };
 
 /* ------------------------------------------------------------- the process */
@@ -114,7 +116,8 @@ static void convert_user(struct unit *unit)
     if (unit_flag(unit, "DynamicUser")) {
         if (user.text == NULL) user = (struct unit_value){"nobody", NAN, "for DynamicUser="};
         draft_lose(child, LOSS_LOST, "DynamicUser",
-                   "brood makes no users; create one, and set user and sandbox");
+                   "brood makes no users; create one, set user and sandbox, and move its data out "
+                   "of /var/lib/private, which only root can enter");
     } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
         draft_lose(child, LOSS_REFUSED, "User",
                    "a user's unit would run as root; import a copy with User= and without %%h");
@@ -303,6 +306,26 @@ static struct unit_value read_timeout(struct unit *unit, const char *keys, doubl
     return value;
 }
 
+/* Under systemd the main process may always name another one, but few do. A wider access is a sign
+ * of a launcher that does. */
+static void convert_notify_access(struct unit *unit)
+{
+    struct unit_value access = unit_choice(unit, "NotifyAccess", "none main exec all");
+    if (text_among(access.text, "exec all") ||
+        draft_keeps_default(unit->child, "NotifyAccess", "brood ignores MAINPID="))
+        draft_set_true(unit->child, "process.accept_main_pid", access.why);
+}
+
+/* Call it once the restart policy is known. */
+static void convert_time_limit(struct unit *unit, struct unit_value timeout)
+{
+    struct draft *child = unit->child;
+    if (!child->is_job || !isfinite(timeout.number)) return;
+    if (json_is(child->spec, "restart", "temporary"))
+        draft_set_number(child, "time_limit_ms", timeout.number, timeout.why);
+    else draft_lose(child, LOSS_LOST, "TimeoutStartSec", "put timeout(1) in front of the command");
+}
+
 static void convert_start(struct unit *unit, struct unit_value type, struct unit_value timeout)
 {
     struct draft *child = unit->child;
@@ -324,11 +347,9 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
     }
     if (type.text == NULL ? unit_list(unit, "BusName") != NULL : text_among(type.text, "dbus"))
         draft_lose(child, LOSS_LOST, "Type", "brood does not wait for a bus name; set ready");
-    if (child->is_job)
-        draft_lose(child, LOSS_NOTE, "Type",
-                   "a oneshot is `running` while it works, then `completed`");
-    if (child->is_job && isfinite(timeout.number))
-        draft_lose(child, LOSS_LOST, "TimeoutStartSec", "put timeout(1) in front of the command");
+    if (child->is_job && unit_list(unit, "WantedBy RequiredBy") != NULL)
+        draft_note_once(child, "Type");
+    if (text_among(type.text, "notify*")) convert_notify_access(unit);
     struct unit_value watchdog = read_timeout(unit, "WatchdogSec", 0);
     if (isfinite(watchdog.number)) {
         draft_set_text(child, "health.type", "notify", watchdog.why);
@@ -337,56 +358,63 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
     }
 }
 
-static void convert_successes(struct unit *unit, bool transient)
+/* Of SuccessExitStatus= or its kin: exit codes as numbers, and signals by their full names. */
+static cJSON *read_statuses(struct unit *unit, const char *key)
 {
-    static const char key[] = "SuccessExitStatus";
+    cJSON *statuses = list_new(unit->import);
+    for (const cJSON *word = unit_words(unit, key)->child; word != NULL; word = word->next) {
+        double code = unit_exit_code(word->valuestring), signal = text_signal(word->valuestring);
+        if (!isnan(code)) list_append(statuses, text_format(unit->import, "%.0f", code));
+        else if (!isnan(signal)) list_append(statuses, signal_to_name((int)signal));
+        else draft_lose(unit->child, LOSS_NOTE, key, "systemd ignores '%.64s'", word->valuestring);
+    }
+    return statuses;
+}
+
+static void convert_successes(struct unit *unit, bool restarts, bool always)
+{
     struct import *import = unit->import;
     struct draft *child = unit->child;
     cJSON *codes = text_split(import, "0", " "), *signals = list_new(import);
+    cJSON *statuses = list_new(import), *forced = read_statuses(unit, "RestartForceExitStatus");
+    bool transient = restarts && !always;
+    bool excuses_all = json_member(child->spec, "success_exit_codes") != NULL;
     if (transient && !child->is_job &&
         draft_keeps_default(child, "Restart",
                             "brood also restarts it after SIGHUP, SIGINT, SIGTERM or SIGPIPE"))
-        signals = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
-    for (const cJSON *word = unit_words(unit, key)->child; word != NULL; word = word->next) {
-        double code = unit_exit_code(word->valuestring), signal = text_signal(word->valuestring);
-        cJSON *list = isnan(code) ? signals : codes;
-        const char *text = !isnan(code)     ? text_format(import, "%.0f", code)
-                           : !isnan(signal) ? signal_to_name((int)signal)
-                                            : NULL;
-        if (text == NULL)
-            draft_lose(child, LOSS_NOTE, key, "systemd ignores '%.64s'", word->valuestring);
-        else if (!list_has(list, text)) list_append(list, text);
+        statuses = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
+    list_extend(statuses, read_statuses(unit, "SuccessExitStatus"));
+    for (const cJSON *item = statuses->child; item != NULL; item = item->next) {
+        cJSON *list = g_ascii_isdigit(*item->valuestring) ? codes : signals;
+        /* A transient child is restarted only after a failure. */
+        if (transient && list_has(forced, item->valuestring)) continue;
+        if (!list_has(list, item->valuestring)) list_append(list, item->valuestring);
     }
-    if (codes->child->next != NULL && json_member(child->spec, "success_exit_codes") == NULL)
+    if (forced->child != NULL && !always && (!restarts || excuses_all || list_has(forced, "0")))
+        draft_lose(child, LOSS_LOST, "RestartForceExitStatus",
+                   "only the restart policy counts; choose a wider one");
+    if (codes->child->next != NULL && !excuses_all)
         draft_set_exit_codes(child, codes, "SuccessExitStatus=");
     draft_set(child, "success_signals", signals, "a clean end to systemd");
 }
 
+/* systemd counts the starts within a window, and brood the short runs in a row. For runs of equal
+ * length, both give up after the same start. */
 static void convert_start_limit(struct unit *unit, bool restarts, double delay_ms)
 {
-    struct draft *child = unit->child;
     struct unit_value window =
         unit_number(unit, "StartLimitIntervalSec StartLimitInterval", unit_ms, 10000);
     struct unit_value burst = unit_number(unit, "StartLimitBurst", unit_integer, 5);
-    if (!restarts || window.number == 0 || burst.number <= 0) return;
+    if (!restarts || burst.number <= 0) return;
+    double early_ms = MIN(window.number / burst.number - delay_ms, UNIT_LONGEST_MS);
+    if (early_ms <= 0) return; /* the delay alone keeps it within the limit */
     if (window.text == NULL && burst.text == NULL &&
-        (delay_ms * burst.number >= window.number ||
-         !draft_keeps_default(
-             child, "StartLimitBurst",
-             "systemd gives up after 5 starts in 10 s, brood backs off and goes on")))
+        !draft_keeps_default(
+            unit->child, "StartLimitBurst",
+            "systemd gives up after 5 starts in 10 s, brood backs off and goes on"))
         return;
-    double seconds = ceil(window.number / 1000), count = burst.number - 1;
-    if (seconds > LIMIT_WINDOW_SECONDS || count > LIMIT_WINDOW_RESTARTS) {
-        draft_lose(child, LOSS_LOST, "StartLimitBurst", "lowered to at most %d restarts in %d s",
-                   LIMIT_WINDOW_RESTARTS, LIMIT_WINDOW_SECONDS);
-    }
-    map_set(child->supervisor, "supervisor", child->name);
-    cJSON_AddNumberToObject(child->supervisor, "max_restarts", MIN(count, LIMIT_WINDOW_RESTARTS));
-    cJSON_AddNumberToObject(child->supervisor, "max_seconds", MIN(seconds, LIMIT_WINDOW_SECONDS));
-    map_set(child->reasons, "supervisor", "a limit of starts belongs to a supervisor");
-    map_set(child->reasons, "max_restarts",
-            text_format(unit->import, "%s, less the first start", burst.why));
-    map_set(child->reasons, "max_seconds", window.why);
+    draft_set_retries(unit->child, burst.number - 1, early_ms,
+                      text_format(unit->import, "%s, less the first start", burst.why));
 }
 
 static void convert_restart(struct unit *unit)
@@ -409,7 +437,7 @@ static void convert_restart(struct unit *unit)
                    "brood has no %s, and restarts after any failure; see success_exit_codes",
                    restart.text);
     }
-    convert_successes(unit, restarts && !always);
+    convert_successes(unit, restarts, always);
     struct unit_value delay = unit_number(unit, "RestartSec", unit_ms, 100);
     if (delay.text != NULL || (restarts && unit->import->options->defaults))
         draft_set_delay(child, delay.number, delay.why);
@@ -453,13 +481,36 @@ static void judge_streams(struct unit *unit)
     }
 }
 
+static void convert_order(struct unit *unit)
+{
+    struct draft *child = unit->child;
+    for (const cJSON *name = unit_words(unit, "After")->child; name != NULL; name = name->next) {
+        if (g_str_has_suffix(name->valuestring, ".service"))
+            list_append(child->after, name->valuestring);
+        if (text_matches(name->valuestring, "\\.(mount|automount|device|swap)$"))
+            draft_lose(child, LOSS_LOST, "After", "%s: %s", name->valuestring, no_mounts);
+    }
+    for (const cJSON *name = unit_words(unit, "Before")->child; name != NULL; name = name->next)
+        if (g_str_has_suffix(name->valuestring, ".service"))
+            list_append(child->before, name->valuestring);
+    /* With `after`, a rollout does not start the other one if this one fails. */
+    for (const cJSON *name = unit_words(unit, "RequiredBy")->child; name; name = name->next)
+        if (g_str_has_suffix(name->valuestring, ".service") &&
+            !list_has(child->before, name->valuestring))
+            draft_lose(child, LOSS_LOST, "RequiredBy", "%s runs with or without it",
+                       name->valuestring);
+    for (const cJSON *key = text_split(unit->import, "Conflicts PartOf", " ")->child; key;
+         key = key->next)
+        for (const cJSON *name = unit_words(unit, key->valuestring)->child; name; name = name->next)
+            if (!g_str_has_suffix(name->valuestring, ".target"))
+                draft_lose(child, LOSS_LOST, key->valuestring, "%s: %s", name->valuestring,
+                           unrelated);
+}
+
 static void convert_relations(struct unit *unit)
 {
     struct import *import = unit->import;
     struct draft *child = unit->child;
-    for (const cJSON *name = unit_words(unit, "After")->child; name != NULL; name = name->next)
-        if (g_str_has_suffix(name->valuestring, ".service"))
-            list_append(child->after, name->valuestring);
     bool needs_socket = false;
     for (const cJSON *name = unit_words(unit, "Requires Requisite BindsTo")->child; name;
          name = name->next) {
@@ -491,9 +542,7 @@ static void judge_unused(struct unit *unit)
     for (struct unit_line *line = unit->first; line != NULL; line = line->next)
         g_hash_table_insert(last, (void *)line->key, line);
     for (const struct unit_line *line = unit->first; line != NULL; line = line->next) {
-        if (line->used || g_hash_table_lookup(last, line->key) != line ||
-            text_among(line->section, "[Install]"))
-            continue;
+        if (line->used || g_hash_table_lookup(last, line->key) != line) continue;
         bool reset = *line->value == '\0' && !text_among(line->key, "CapabilityBoundingSet");
         bool off = unit_boolean(line->value) == 0 &&
                    (text_among(line->key, confinement) ||
@@ -524,8 +573,10 @@ void unit_convert(struct unit *unit)
     convert_limits(unit);
     convert_start(unit, type, start);
     convert_restart(unit);
+    convert_time_limit(unit, start);
     convert_stop(unit, stop);
     judge_streams(unit);
+    convert_order(unit);
     convert_relations(unit);
     judge_unused(unit);
 }

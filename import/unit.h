@@ -27,6 +27,10 @@ const char *unit_file_or_template(struct import *import, const char *path);
 /* The path of a unit in the directory where systemd would find it or its template; or NULL. */
 const char *unit_find_installed(struct import *import, const char *name);
 
+/* Where systemd looks for the neighbours of a unit in `directory`, first one first: all of its
+ * search path below the same root, or only `directory` if that is not part of it. */
+cJSON *unit_directories(struct import *import, const char *directory);
+
 struct unit *unit_new(struct import *import, const char *name);
 void unit_parse(struct unit *unit, const char *path, const char *text);
 void unit_parse_drop_ins(struct unit *unit);
@@ -34,6 +38,12 @@ void unit_add(struct unit *unit, struct unit_line line);
 
 /* Replaces %i and its kin. NULL: one is unknown, and `line` has been noted as ignored. */
 const char *unit_expand(struct unit *unit, const struct unit_line *line, const char *text);
+
+/* ---------------------------------------------------------- unit_enabled.c */
+
+/* The names of the units that are started at boot, or by a timer, socket or path that is. NULL if
+ * the units in `directory` are not installed, so that nothing tells. */
+cJSON *unit_find_enabled(struct import *import, const char *directory);
 
 /* ----------------------------------------------------------- unit_values.c */
 

@@ -29,14 +29,23 @@ const char *unit_find_installed(struct import *import, const char *name)
 }
 
 /* "/srv/tree" for a unit in /srv/tree/lib/systemd/system. NULL: it is not installed. */
-static const char *root_of(struct import *import)
+static const char *root_of(struct import *import, const char *directory)
 {
-    const char *directory = path_directory(import, import->path);
     for (size_t i = 0; i < G_N_ELEMENTS(search_path); i++) {
         if (!g_str_has_suffix(directory, search_path[i])) continue;
         return text_keep(import, g_strndup(directory, strlen(directory) - strlen(search_path[i])));
     }
     return NULL;
+}
+
+cJSON *unit_directories(struct import *import, const char *directory)
+{
+    cJSON *directories = list_new(import);
+    const char *root = root_of(import, directory);
+    for (size_t i = 0; root != NULL && i < G_N_ELEMENTS(search_path); i++)
+        list_append(directories, text_format(import, "%s%s", root, search_path[i]));
+    if (root == NULL) list_append(directories, directory);
+    return directories;
 }
 
 struct unit *unit_new(struct import *import, const char *name)
@@ -48,7 +57,7 @@ struct unit *unit_new(struct import *import, const char *name)
                           .name = text_format(import, "%s.service", parts[1]),
                           .prefix = parts[2],
                           .instance = *parts[3] == '@' ? parts[3] + 1 : NULL,
-                          .root = root_of(import) ?: ""};
+                          .root = root_of(import, path_directory(import, import->path)) ?: ""};
     unit->child->original = unit->name;
     return unit;
 }
@@ -145,11 +154,8 @@ void unit_parse_drop_ins(struct unit *unit)
 {
     struct import *import = unit->import;
     g_autoptr(GTree) found = g_tree_new(compare_names);
-    cJSON *directories = list_new(import), *names = names_with_drop_ins(unit);
-    bool installed = root_of(import) != NULL;
-    for (size_t i = 0; installed && i < G_N_ELEMENTS(search_path); i++)
-        list_append(directories, text_format(import, "%s%s", unit->root, search_path[i]));
-    if (!installed) list_append(directories, path_directory(import, import->path));
+    const cJSON *directories = unit_directories(import, path_directory(import, import->path));
+    const cJSON *names = names_with_drop_ins(unit);
     for (const cJSON *directory = directories->child; directory; directory = directory->next)
         for (const cJSON *name = names->child; name != NULL; name = name->next)
             find_drop_ins(import, directory->valuestring, name->valuestring, found);

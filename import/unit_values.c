@@ -11,10 +11,10 @@ static bool is_in_its_section(const struct unit_line *line)
 {
     if (text_among(line->key, "StartLimitInterval StartLimitBurst"))
         return text_among(line->section, "[Unit] [Service]");
-    if (text_among(line->key, "DefaultInstance WantedBy"))
+    if (text_among(line->key, "DefaultInstance WantedBy RequiredBy"))
         return text_among(line->section, "[Install]");
     bool general = text_among(line->key, "Description After Wants Requires Requisite BindsTo "
-                                         "StartLimitIntervalSec");
+                                         "StartLimitIntervalSec Before Conflicts PartOf");
     return text_among(line->section, general ? "[Unit]" : "[Service]");
 }
 

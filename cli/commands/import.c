@@ -217,7 +217,7 @@ static const char *reason_not_to_try(const struct draft *child, const struct api
 static bool create(struct api *api, const struct draft *child, const char *name,
                    struct api_response *response)
 {
-    static const char *const dropped[] = {"name", "restart", "count", "after", "groups"};
+    static const char *const dropped[] = {"name", "restart", "retries", "count", "after", "groups"};
     g_autoptr(cJSON) spec = cJSON_Duplicate(child->spec, true);
     for (size_t i = 0; i < G_N_ELEMENTS(dropped); i++)
         cJSON_DeleteItemFromObjectCaseSensitive(spec, dropped[i]);
@@ -260,6 +260,7 @@ static bool try_child(struct api *api, const struct draft *child)
     bool ready = create(api, child, name, &response) && await_ready(api, name, &response);
     int64_t ready_ms = monotonic_ms();
     const char *wrong = NULL;
+    bool has_readiness = ready && wait_has_readiness(response.json);
     if (!ready) wrong = interrupted ? "interrupted" : response.error;
     else if (!json_is(response.json, "state", "running"))
         wrong = "it exited by itself: is it a job, or does it go into the background?";
@@ -268,7 +269,9 @@ static bool try_child(struct api *api, const struct draft *child)
         wrong = json_string(response.json, "reason");
     bool good = wrong == NULL;
     if (good) {
-        fprintf(stderr, "checked: %s: ready after %d ms, stopped after %d ms\n", child->name,
+        fprintf(stderr, "checked: %s: %s %d ms, stopped after %d ms\n", child->name,
+                has_readiness ? "ready after"
+                              : "without a 'ready' check, and only seen to stay alive for",
                 (int)(ready_ms - begun_ms), (int)(monotonic_ms() - ready_ms));
     } else {
         fprintf(stderr, "failed: %s: %s\n", child->name, wrong);

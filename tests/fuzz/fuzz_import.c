@@ -44,15 +44,11 @@ static void check_results(struct import *import)
     g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
     g_autoptr(cJSON) json = cJSON_Parse(import_json(import));
     g_assert(documents != NULL);
-    g_assert(cJSON_Compare(cJSON_IsArray(json) ? documents : documents->child, json, true));
-    for (const cJSON *document = documents->child; document != NULL; document = document->next) {
-        struct manifest manifest;
-        struct fault fault;
-        if (!manifest_from_json(document, &manifest, &fault))
-            g_error("%s: %s", fault.field, fault.detail);
-        manifest_clear(&manifest);
-    }
-    g_assert(g_utf8_validate(import_losses_text(import), -1, NULL));
+    g_assert(cJSON_Compare(documents->child, json, true));
+    struct manifest manifest;
+    struct fault fault;
+    if (!manifest_from_json(json, &manifest, &fault)) g_error("%s: %s", fault.field, fault.detail);
+    manifest_clear(&manifest);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -79,7 +75,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (g_str_has_prefix(second->str, "Id=")) import_running(&import, second->str);
     else import_path(&import, g_str_has_prefix(first->str, "#!") ? "/x" : MAIN);
     import_finish(&import);
-    if (import.error == NULL) check_results(&import);
+    if (import.error == NULL && import.children->len > 0) check_results(&import);
+    if (import.error == NULL) g_assert(g_utf8_validate(import_losses_text(&import), -1, NULL));
     import_end(&import);
     return 0;
 }
