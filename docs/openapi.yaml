@@ -3216,7 +3216,7 @@ components:
         partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
         retain_ms: {"type": "integer", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. Not allowed in a manifest"}
         time_limit_ms: {"type": "integer", "nullable": true, "description": "Of a temporary child: an attempt that takes longer is stopped, and has failed"}
-        retries: {"type": "integer", "description": "Of a temporary child: further attempts of a run after a failed one, at most 100", "default": 0}
+        retries: {"type": "integer", "description": "Further starts after consecutive failures, at most 100; then the child has failed. null: 0 for a temporary child, and no limit for others", "nullable": true}
         keep_runs: {"type": "integer", "description": "How many ended runs are remembered, 1 to 1000", "default": 10}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
         handoff_timeout_ms: {"type": "integer", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "default": 5000}

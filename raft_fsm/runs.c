@@ -269,11 +269,13 @@ static void begin_attempt(const struct child_record *next, Brood__Run *run)
     run->has_failure = false;
 }
 
-/* A job with a newer spec is not retried, because the spec of this run is gone. */
+/* A job with a newer spec is not retried, because the spec of this run is gone. A transient
+ * child has used up its retries within one attempt. */
 static bool may_retry(const struct child_record *old, const struct child_record *next,
                       const Brood__Run *run)
 {
-    return next->state == BROOD__CHILD_STATE__FAILED && run->attempts <= next->spec->retries &&
+    return next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY &&
+           next->state == BROOD__CHILD_STATE__FAILED && run->attempts <= next->spec->retries &&
            old->assigned_generation == old->generation && old->rare->given_up == NULL &&
            next->rare->turn == TURN(NONE);
 }

@@ -388,9 +388,14 @@ function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
   const labels = {permanent: 'always', transient: 'unless it ends well', temporary: 'never'};
   const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
-  if (spec.retries) return `${spec.restart} (up to ${spec.retries + 1} attempts for each run)`;
-  if (spec.restart === 'temporary') return restarts;
-  return `${restarts}; after ${max} times in ${formatDuration(within)} on another node`;
+  if (spec.restart === 'temporary') {
+    if (!spec.retries) return restarts;
+    return `${spec.restart} (up to ${spec.retries + 1} attempts for each run)`;
+  }
+  const parts = [restarts, `after ${max} times in ${formatDuration(within)} on another node`];
+  if (spec.backoff?.min_ms) parts.push(`waits at least ${formatDuration(spec.backoff.min_ms)}`);
+  if (Number.isInteger(spec.retries)) parts.push(`at most ${spec.retries} retries in a row`);
+  return parts.join('; ');
 }
 
 // Each limit, and while the child runs, the mechanism that enforces it.

@@ -168,7 +168,7 @@ const struct cli_option spec_options[] = {
     {"time-limit", 0, SPEC(field_duration, "time_limit_ms", "DURATION"),
      "Stop an attempt of a job after this time, as a failure"},
     {"retries", 0, SPEC(field_number, "retries", "N"),
-     "Further attempts of a job after a failed one (default: 0)"},
+     "Further starts after consecutive failures (default: 0 for a job, else no limit)"},
     {"keep-runs", 0, SPEC(field_number, "keep_runs", "N"),
      "Number of ended runs to remember (default: 10)"},
     {"memory", 0, SPEC(field_size, "limits.memory_bytes", "SIZE"),

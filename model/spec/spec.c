@@ -384,13 +384,10 @@ static bool check_restart_limit(const Brood__RestartLimit *limit, const struct j
 static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
-    const char *of_job = spec->has_time_limit_ms ? "time_limit_ms"
-                         : spec->retries > 0     ? "retries"
-                                                 : NULL;
-    if (of_job != NULL && spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+    if (spec->has_time_limit_ms && spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
         spec->schedule == NULL)
-        return json_path_refuse_key(at, of_job, fault,
-                                    "only a job has '%s': set 'restart' to 'temporary'", of_job);
+        return json_path_refuse_key(at, "time_limit_ms", fault,
+                                    "only a job has 'time_limit_ms': set 'restart' to 'temporary'");
     return (!spec->has_time_limit_ms ||
             check_time(spec->time_limit_ms, 1, "time_limit_ms", at, fault)) &&
            check_range(spec->retries, 0, LIMIT_RETRIES, "retries", at, fault) &&
@@ -644,7 +641,8 @@ unsigned spec_level(const Brood__ChildSpec *spec)
 {
     if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
         spec_needs_runner(spec) || spec->stop_delay_ms > 0 || spec->has_time_limit_ms ||
-        spec->schedule != NULL)
+        spec->schedule != NULL || spec->has_retries ||
+        (spec->backoff != NULL && spec->backoff->min_ms > 0))
         return 1;
     return 0;
 }

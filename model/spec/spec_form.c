@@ -127,6 +127,8 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     sort_exit_codes(spec);
     write_umask(spec);
     write_directory(spec);
+    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && spec->retries == 0)
+        spec->has_retries = false; /* the default of a job */
     for (size_t i = 0; i < spec->n_artifacts; i++)
         canonicalise(&spec->artifacts[i]->base);
     canonicalise(&spec->base);

@@ -109,7 +109,9 @@ uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts
 {
     static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    return wait_of(spec->backoff != NULL ? spec->backoff : &usual, attempts + 1);
+    uint64_t wait_ms = wait_of(spec->backoff != NULL ? spec->backoff : &usual, attempts + 1);
+    uint64_t min_wait_ms = child_min_wait_ms(child);
+    return MAX(wait_ms, min_wait_ms);
 }
 
 uint64_t child_min_wait_ms(const struct child_record *child)

@@ -180,7 +180,7 @@ END_TEST
 
 START_TEST(retries_are_counted_across_nodes_and_a_restart_renews_them)
 {
-    put("x", "{'retries':3,'restart_limit':{'max':1}}");
+    put("x", "{'restart':'transient','retries':3,'restart_limit':{'max':1}}");
     for (int round = 0; round < 2; round++) {
         for (int start = 0; start < 4; start++) {
             ck_assert_str_eq(rig_state(rig, "x"), "running");

@@ -189,7 +189,7 @@ START_TEST(bad_lives_are_refused)
         {"'health':{'port':80,'timeout_ms':0}", "/health/timeout_ms", "between 1 and"},
         {"'health':{'port':80,'failures':0}", "/health/failures", "between 1 and 1000"},
         {"'time_limit_ms':5", "/time_limit_ms", "only a job"},
-        {"'retries':1", "/retries", "only a job"},
+        {"'retries':101", "/retries", "100"},
         {"'restart':'temporary','time_limit_ms':0", "/time_limit_ms", "between 1"},
         {"'restart':'temporary','retries':101", "/retries", "100"},
         {"'keep_runs':0", "/keep_runs", "1000"},

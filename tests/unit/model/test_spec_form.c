@@ -28,12 +28,14 @@ START_TEST(defaults_do_not_count)
         "'within_ms':60000},'ready':{'type':'exec','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'strategy':'spread'},"
-        "'partition':'fence','retries':0,'keep_runs':10,'channel':false,"
+        "'partition':'fence','retries':null,'keep_runs':10,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':{},"
         "'logs':{'max_bytes':10485760,'keep':5}}");
     expect_same_form("{'name':'web','command':['a'],'health':{'port':'80'}}",
                      "{'name':'web','command':['a'],'health':{'type':'http','port':80,'path':'/',"
                      "'command':[],'interval_ms':5000,'timeout_ms':1000,'failures':3}}");
+    expect_same_form("{'name':'web','command':['a'],'restart':'temporary'}",
+                     "{'name':'web','command':['a'],'restart':'temporary','retries':0}");
     expect_same_form("{'name':'web','command':['a'],'backoff':{'factor':3}}",
                      "{'name':'web','command':['a'],'backoff':{'factor':3,'jitter':0.2}}");
 }

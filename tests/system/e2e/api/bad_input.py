@@ -138,7 +138,7 @@ BODIES = [
         "invalid",
         None,
     ),
-    ("retries of a daemon", with_fields(retries=1), "/retries", "invalid", None),
+    ("too many retries", with_fields(retries=101), "/retries", "invalid", None),
     ("a negative delay", with_fields(stop_delay_ms=-1), "/stop_delay_ms", "invalid", None),
     *(
         (
