@@ -483,7 +483,9 @@ static void judge_streams(struct unit *unit)
 
 static void convert_order(struct unit *unit)
 {
+    struct import *import = unit->import;
     struct draft *child = unit->child;
+    const char *here = path_directory(import, child->path);
     for (const cJSON *name = unit_words(unit, "After")->child; name != NULL; name = name->next) {
         if (g_str_has_suffix(name->valuestring, ".service"))
             list_append(child->after, name->valuestring);
@@ -499,6 +501,14 @@ static void convert_order(struct unit *unit)
             !list_has(child->before, name->valuestring))
             draft_lose(child, LOSS_LOST, "RequiredBy", "%s runs with or without it",
                        name->valuestring);
+    for (const cJSON *directory = unit_directories(import, here)->child; directory;
+         directory = directory->next) {
+        const char *links =
+            text_format(import, "%s/%s.requires", directory->valuestring, unit->name);
+        for (const cJSON *link = tree_first(file_find(import, links, "*")); link; link = link->next)
+            draft_lose(child, LOSS_LOST, "Requires", "it runs with or without %s; start that too",
+                       path_name(link->valuestring));
+    }
     for (const cJSON *key = text_split(unit->import, "Conflicts PartOf", " ")->child; key;
          key = key->next)
         for (const cJSON *name = unit_words(unit, key->valuestring)->child; name; name = name->next)
