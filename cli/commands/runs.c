@@ -46,7 +46,11 @@ static int run_runs(const struct invocation *call)
     if (global_options.output == OUTPUT_NAME)
         return command_fail(EXIT_USAGE, "runs have no names; use -o json");
     g_autofree char *path = api_path("/v1/children/", call->arguments[0], "/runs");
-    return show_list(call->api, &(struct listing){.path = path, .columns = run_columns});
+    g_auto(api_response) response = {0};
+    if (!api_get(call->api, path, &response)) return api_fail(&response);
+    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    else show_table(columns_table(run_columns, json_member(response.json, "items")));
+    return EXIT_DONE;
 }
 
 const struct command runs_command = {
