@@ -28,6 +28,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/logs.c \
 	cli/commands/message.c \
 	cli/commands/names.c \
+	cli/commands/next.c \
 	cli/commands/nodes.c \
 	cli/commands/rollback.c \
 	cli/commands/run.c \

@@ -443,3 +443,31 @@ def apply_says_what_its_wait_has_not_shown(cluster):
     expect_equal(
         results, {"job": ["running", False, True], "off": ["stopped", False, False]}, "the results"
     )
+
+
+@scenario(servers=1, agents=0)
+def next_prints_the_due_times_of_expressions_and_jobs(cluster):
+    def due_times(*arguments):
+        after = ["--after", "2027-03-27T12:00:00Z"]
+        return check(cluster, DONE, "next", *arguments, *after, "-n", "2", "-o", "name").split()
+
+    nightly = ["30 2 * * *", "--time-zone", "Europe/Berlin"]
+    around_the_gap = ["2027-03-28T01:00:00.000Z", "2027-03-29T00:30:00.000Z"]
+    expect_equal(due_times(*nightly), around_the_gap, "an expression")
+    expect(" 02:30:00 CE" in check(cluster, DONE, "next", *nightly), "no local time is shown")
+    check(cluster, DONE, "run", "nightly", "--schedule", *nightly, "--", "/bin/true")
+    expect_equal(due_times("nightly"), around_the_gap, "a job")
+    check(cluster, DONE, "run", "poll", "--every", "8h", "--", "/bin/true")
+    expect_equal(
+        due_times("poll"), ["2027-03-27T16:00:00.000Z", "2027-03-28T00:00:00.000Z"], "an interval"
+    )
+    check(cluster, DONE, "pause", "poll")
+    expect("paused" in cluster.run("next", "poll").stderr, "a paused job is not pointed out")
+    check(cluster, DONE, "run", "web", "--", "/bin/true")
+    check(cluster, FAILED, "next", "web")
+    check(cluster, NOT_FOUND, "next", "nobody")
+    check(cluster, USAGE, "next", "0 0 13 * 5")
+    check(cluster, USAGE, "next", "@daily", "--time-zone", "Mars/Base")
+    check(cluster, USAGE, "next", "@daily", "--after", "tomorrow")
+    check(cluster, USAGE, "next", "@daily", "--count", "0")
+    check(cluster, USAGE, "next", "nightly", "--time-zone", "UTC")

@@ -1,0 +1,137 @@
+/* next: the next due times of a cron expression or of a scheduled job. */
+#include "base/clock.h"
+#include "base/time_zone.h"
+#include "base/utc.h"
+#include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/resource.h"
+#include "model/schedule/cron.h"
+#include <stdio.h>
+
+#define COUNT_MAX 10000
+
+static struct {
+    int count;
+    char *time_zone, *after;
+} options = {.count = 5};
+
+static const struct cli_option next_options[] = {
+    {"count", 'n', OPTION_NUMBER(&options.count, "N"), "Number of due times (default: 5)"},
+    {"time-zone", 0, OPTION_TEXT(&options.time_zone, "ZONE"),
+     "Time zone of the expression, such as Europe/Berlin (default: UTC)"},
+    {"after", 0, OPTION_TEXT(&options.after, "TIME"),
+     "Begin after this time, such as 2027-03-27T12:00:00Z (default: now)"},
+    {0},
+};
+
+static const struct column due_columns[] = {
+    {"LOCAL TIME", "local_time", cell_text},
+    {"UTC", "due_at", cell_text},
+    {0},
+};
+
+static void add_due_time(cJSON *items, GTimeZone *zone, uint64_t due_ms)
+{
+    g_autoptr(GDateTime) utc = g_date_time_new_from_unix_utc((int64_t)(due_ms / 1000));
+    g_autoptr(GDateTime) local = utc == NULL ? NULL : g_date_time_to_timezone(utc, zone);
+    if (local == NULL) return; /* after the year 9999 */
+    g_autofree char *local_time = g_date_time_format(local, "%a %F %T %Z");
+    char due_at[UTC_SIZE];
+    utc_format(due_ms, due_at);
+    cJSON *item = cJSON_CreateObject();
+    cJSON_AddStringToObject(item, "due_at", due_at);
+    cJSON_AddStringToObject(item, "local_time", local_time);
+    cJSON_AddItemToArray(items, item);
+}
+
+static void print_due_times(const cJSON *list)
+{
+    const cJSON *items = json_member(list, "items");
+    if (global_options.output == OUTPUT_JSON) show_json(list);
+    else if (output_is_for_people()) show_table(columns_table(due_columns, items));
+    else
+        for (const cJSON *item = items->child; item != NULL; item = item->next)
+            puts(json_string(item, "due_at"));
+}
+
+/* `expression` is NULL for a schedule that has the interval `every_ms`. */
+static int show_due_times(const char *expression, uint64_t every_ms, const char *zone_name)
+{
+    struct cron cron;
+    struct fault fault;
+    if (expression != NULL && !cron_parse(expression, &cron, "", &fault))
+        return command_fail(EXIT_USAGE, "%s", fault.detail);
+    g_autoptr(GError) error = NULL;
+    g_autoptr(GTimeZone) zone = time_zone_load(zone_name, &error);
+    if (zone == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
+    uint64_t due_ms = clock_wall_ms();
+    if (options.after != NULL) {
+        g_autoptr(GDateTime) after = g_date_time_new_from_iso8601(options.after, NULL);
+        if (after == NULL || g_date_time_to_unix(after) < 0)
+            return command_fail(EXIT_USAGE,
+                                "--after: '%s' is not a time since 1970 such as "
+                                "2027-03-27T12:00:00Z or 2027-03-27T13:00:00+01:00",
+                                options.after);
+        due_ms = (uint64_t)g_date_time_to_unix(after) * 1000 +
+                 (uint64_t)g_date_time_get_microsecond(after) / 1000;
+    }
+    g_autoptr(cJSON) list = cJSON_CreateObject();
+    cJSON *items = cJSON_AddArrayToObject(list, "items");
+    for (int i = 0; i < options.count; i++) {
+        due_ms = expression != NULL ? cron_next_ms(&cron, zone, due_ms)
+                                    : due_ms - due_ms % every_ms + every_ms;
+        if (due_ms == 0) break;
+        add_due_time(items, zone, due_ms);
+    }
+    print_due_times(list);
+    return EXIT_DONE;
+}
+
+static int show_due_times_of_job(const char *name)
+{
+    if (options.time_zone != NULL)
+        return command_fail(EXIT_USAGE, "--time-zone is for an expression; a job has its own");
+    int exit_code = EXIT_DONE;
+    api_autoclose struct api *api = api_open(&exit_code);
+    if (api == NULL) return exit_code;
+    resource_autoclear struct resource resource = {.name = name};
+    g_auto(api_response) response = {0};
+    exit_code = resource_get(api, &resource, &response);
+    if (exit_code != EXIT_DONE) return exit_code;
+    const cJSON *schedule = json_member_at(response.json, "spec.schedule");
+    const cJSON *status = json_member(response.json, "schedule");
+    const char *expression = json_string(schedule, "cron");
+    uint64_t every_ms = (uint64_t)json_number(schedule, "every_ms");
+    if (expression == NULL && every_ms == 0)
+        return command_fail(EXIT_FAILED, "%s has no schedule", name);
+    if (json_string(status, "error") != NULL)
+        return command_fail(EXIT_FAILED, "%s is never due: %s", name, json_string(status, "error"));
+    if (json_true(status, "paused") || json_is(response.json, "desired", "stopped"))
+        fprintf(stderr, "%s is %s, and will not run at these times\n", name,
+                json_true(status, "paused") ? "paused" : "stopped");
+    return show_due_times(expression, every_ms, json_string(schedule, "time_zone"));
+}
+
+static int run_next(const struct invocation *call)
+{
+    const char *subject = call->arguments[0];
+    if (options.count < 1 || options.count > COUNT_MAX)
+        return command_fail(EXIT_USAGE, "--count must be between 1 and %d", COUNT_MAX);
+    bool is_expression = strpbrk(subject, "@* \t") != NULL; /* no name has these */
+    return is_expression ? show_due_times(subject, 0, options.time_zone)
+                         : show_due_times_of_job(subject);
+}
+
+const struct command next_command = {
+    .name = "next",
+    .summary = "Print the next due times of a job or a cron expression",
+    .usage = "NAME|'EXPRESSION' [OPTION...]",
+    .description = "Prints the next due times of a job's schedule or of a cron expression, using\n"
+                   "this machine's clock and time zone data. An expression needs no cluster.\n\n"
+                   "  brood next backup\n"
+                   "  brood next '30 2 * * mon-fri' --time-zone Europe/Berlin",
+    .arguments = {1, 1},
+    .options = {next_options},
+    .api = API_ON_DEMAND,
+    .run = run_next,
+};
