@@ -142,6 +142,8 @@ static void place(struct order *order, struct draft *child)
         const char *obstacle =
             !g_ptr_array_find(order->sorted, first, NULL)
                 ? "they wait for each other; drop one order"
+            : json_member(first->spec, "schedule") != NULL
+                ? "a job with a schedule is not ordered; make sure that their times do not overlap"
             : order->has_temporary_daemon
                 ? "`after` would take daemons that are never restarted for jobs; use --permanent"
                 : NULL;

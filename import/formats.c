@@ -18,6 +18,9 @@ static const struct format {
      "\\A\\s*\\{\\s*apps|module\\.exports|^export default"},
     {"procfile", procfile_read, "^Procfile$",
      "(?m)\\A(?![\\s\\S]*^children:)[\\s\\S]*?^[\\w-]+:.*\\S"},
+    {"crontab", crontab_read, "^crontab$",
+     "(?m)^[ \t]*(@[a-z]+|([\\d*][^ \t\n]*[ \t]+){3}[^ \t\n]+[ \t]+[^ \t\n]+)[ \t]+\\S"},
+    {"cron.d", crontab_read, NULL, NULL},
     {"honcho", procfile_read, NULL, NULL},
     {"runit", service_directory_read, NULL, NULL},
     {"s6", service_directory_read, NULL, NULL},
@@ -39,6 +42,7 @@ static const struct format *format_named(struct import *import, const char *name
 /* `text` may be NULL. */
 static const char *format_of_file(const char *path, const char *text)
 {
+    if (crontab_format_of(path) != NULL) return crontab_format_of(path);
     for (const struct format *format = formats; format->file_name != NULL; format++)
         if (text_matches(path_name(path), format->file_name)) return format->name;
     for (const struct format *format = formats; format->content != NULL; format++)
@@ -123,13 +127,25 @@ static void read_entry(struct import *import, const char *path, const char *form
     import->is_disabled = false;
 }
 
+/* Such a trigger is read with its service. A masked one starts nothing. */
+static bool starts_neighbour(struct import *import, const char *trigger)
+{
+    const char *name = unit_started_by(import, trigger);
+    const char *path = path_from(import, path_directory(import, trigger), name);
+    return *name == '\0' || (g_str_has_suffix(name, ".service") &&
+                             file_exists(import, "/", unit_file_or_template(import, path)));
+}
+
 /* Whether an entry that has no reader means something to the supervisor of its neighbours. */
 static bool is_unread(struct import *import, const char *path, bool among_services,
                       const cJSON *enabled_units)
 {
     if (import->machine->kind(path) == FILE_DIRECTORY)
         return among_services && !service_is_bundle(import, path);
-    const char **parts = text_match(import, path, "^(.*)\\.(socket|mount|automount|swap)$");
+    const char **parts =
+        text_match(import, path, "^(.*)\\.(socket|mount|automount|swap|timer|path)$");
+    if (parts != NULL && text_among(parts[2], "timer path") && starts_neighbour(import, path))
+        return false;
     /* A service reports the socket of its own name. */
     if (parts == NULL || (text_among(parts[2], "socket") &&
                           file_exists(import, "/", text_format(import, "%s.service", parts[1]))))
@@ -167,16 +183,31 @@ static void read_directory(struct import *import, const char *directory)
                         "it is not imported; check whether a service needs it");
 }
 
+/* A timer or path unit stands for the service that it starts. */
+static const char *service_of_trigger(struct import *import, const char *path)
+{
+    import->path = path;
+    file_text(import, unit_file_or_template(import, path)); /* fails if it cannot be read */
+    const char *name = unit_started_by(import, path);
+    const cJSON *directories = unit_directories(import, path_directory(import, path));
+    const char *service =
+        text_matches(name, "^[^/]+\\.service$") ? unit_find(import, directories, name) : NULL;
+    if (*name == '\0') import_fail(import, "it is empty or masked");
+    if (service == NULL) import_fail(import, "it starts %s, which is not a service here", name);
+    return service ?: path;
+}
+
 void import_path(struct import *import, const char *given)
 {
     const char *here = import->machine->directory;
     const char *path = strcmp(given, "-") == 0 ? given : path_from(import, here, given);
     guint before = import->children->len;
     import->path = path;
-    if (text_matches(given, "^[^/]+\\.service$") &&
+    if (text_matches(given, "^[^/]+\\.(service|timer|path)$") &&
         !file_exists(import, here, unit_file_or_template(import, path))) {
         path = unit_find_installed(import, given) ?: path;
     }
+    if (text_matches(path, "\\.(timer|path)$")) path = service_of_trigger(import, path);
     if (strcmp(path_name(path), "run") == 0 && import->machine->kind(path) == FILE_PRESENT)
         path = path_directory(import, path);
     if (*path != '/' || import->machine->kind(path) != FILE_DIRECTORY) {

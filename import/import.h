@@ -69,6 +69,7 @@ struct import {
     /* Private: */
     GPtrArray *losses, *memory, *trees;
     GHashTable *reported;
+    cJSON *triggers, *enabled; /* caches of unit_triggers.c */
     size_t bytes;
     const char *format, *path; /* being read */
     bool is_disabled;          /* its supervisor does not start what is being read */

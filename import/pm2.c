@@ -1,5 +1,5 @@
 /* pm2.c — pm2's ecosystem file: JSON, YAML, or what a JavaScript program exports. */
-#include "import/reader.h"
+#include "import/schedule.h"
 #include "model/json/json.h"
 #include "model/json/yaml.h"
 
@@ -7,7 +7,7 @@ static const struct loss_rule rules[] = {
     {"name script args interpreter node_args cwd env env_* port user gid instances exec_mode "
      "increment_var instance_var autostart autorestart stop_exit_codes restart_delay namespace "
      "exp_backoff_restart_delay kill_timeout treekill filter_env ignore_watch watch_* vizion "
-     "max_restarts min_uptime",
+     "max_restarts min_uptime cron_restart",
      LOSS_NONE, NULL},
     {"pmx automation trace source_map_support force", LOSS_LOST,
      "brood has no such setting; check whether the program needs it"},
@@ -16,7 +16,6 @@ static const struct loss_rule rules[] = {
     {"max_memory_restart", LOSS_LOST,
      "pm2 looks every 30 s and restarts; limits.memory_bytes kills at once, so set it higher"},
     {"watch", LOSS_LOST, "brood watches no files; run brood restart after a change"},
-    {"cron_restart cron", LOSS_LOST, "brood has no calendar; run brood restart from cron"},
     {"out* err* log* merge_logs combine_logs disable_logs time", LOSS_NOTE,
      "brood keeps the output itself; read it with brood logs"},
     LOSS_RULE_UNKNOWN,
@@ -30,6 +29,7 @@ static const char *const aliases[][2] = {
     {"interpreter_args", "node_args"},
     {"interpreterArgs", "node_args"},
     {"uid", "user"},
+    {"cron", "cron_restart"},
 };
 
 static const char *const interpreters[][2] = {
@@ -182,6 +182,36 @@ static void convert_retries(struct draft *child, const cJSON *app, double delay_
     }
 }
 
+/* The expression of cron_restart without a leading field for second 0; NULL if there is none. */
+static const char *get_cron(struct import *import, const cJSON *app)
+{
+    const char *text = get(import, app, "cron_restart");
+    const char **parts = text_match(import, text, "^\\s*0+\\s+(\\S+(?:\\s+\\S+){4})\\s*$");
+    if (parts != NULL) return parts[1];
+    return text == NULL || *text == '\0' || text_among(text, "0 false") ? NULL : text;
+}
+
+/* For an app that pm2 does not restart otherwise. Returns whether it has cron_restart. */
+static bool convert_cron(struct draft *child, const cJSON *app)
+{
+    const char *expression = get_cron(child->import, app);
+    struct fault fault;
+    if (expression == NULL) return false;
+    if (!cron_parse(expression, &(struct cron){0}, "", &fault)) {
+        draft_lose(child, LOSS_LOST, "cron_restart",
+                   "the job has no schedule, and runs once when it is applied: %s", fault.detail);
+        return true;
+    }
+    const char *zone = json_string(import_environment(child->import), "TZ");
+    draft_set_cron(child, expression, text_matches(zone, "^[A-Z]") ? zone : NULL, "",
+                   "cron_restart");
+    draft_set_text(child, "schedule.overlap", "replace", "pm2 restarts it even if it runs");
+    draft_set_text(child, "schedule.missed", "skip", "pm2 does not catch up");
+    draft_lose(child, LOSS_NOTE, "cron_restart",
+               "it first runs at its first due time; pm2 also runs it when it is started");
+    return true;
+}
+
 static void convert_life(struct draft *child, const cJSON *app)
 {
     static const char growing[] = "exp_backoff_restart_delay";
@@ -190,11 +220,15 @@ static void convert_life(struct draft *child, const cJSON *app)
     child->is_job = cJSON_IsFalse(json_member(app, "autorestart"));
     if (child->is_job) {
         draft_set_text(child, "restart", "temporary", "autorestart: false");
-        draft_note_taken_for_job(child, "autorestart");
+        if (!convert_cron(child, app)) draft_note_taken_for_job(child, "autorestart");
     } else {
         if (codes->child != NULL) draft_set_text(child, "restart", "transient", "stop_exit_codes");
         else draft_set_text(child, "restart", "permanent", "pm2 restarts after any exit");
         draft_set_exit_codes(child, codes, "stop_exit_codes");
+        if (get_cron(import, app) != NULL)
+            draft_lose(child, LOSS_LOST, "cron_restart",
+                       "only a job has a schedule; add one that runs brood restart, or set "
+                       "autorestart: false if this is a job");
     }
     double first_ms = get_ms(import, app, growing), delay_ms = get_ms(import, app, "restart_delay");
     if (first_ms > 0) {

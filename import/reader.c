@@ -20,6 +20,8 @@ void import_begin(struct import *import)
     import->trees = g_ptr_array_new_with_free_func(delete_tree);
     import->reported = g_hash_table_new(g_str_hash, g_str_equal);
     import->path = "import";
+    import->triggers = map_new(import);
+    import->enabled = map_new(import);
 }
 
 void import_end(struct import *import)
@@ -327,6 +329,19 @@ const char *file_optional(struct import *import, const char *directory, const ch
 {
     path = path_from(import, directory, path);
     return import->machine->kind(path) == FILE_PRESENT ? file_text(import, path) : NULL;
+}
+
+const char *user_home(struct import *import, const char *root, const char *user)
+{
+    g_autoptr(GString) users =
+        import->machine->read(text_format(import, "%s/etc/passwd", root), NULL);
+    for (const cJSON *line = text_lines(import, users ? users->str : NULL)->child; line;
+         line = line->next) {
+        g_auto(GStrv) fields = g_strsplit(line->valuestring, ":", -1);
+        if (g_strv_length(fields) == 7 && (!strcmp(fields[0], user) || !strcmp(fields[2], user)))
+            return text_keep(import, g_strdup(fields[5]));
+    }
+    return NULL;
 }
 
 static void add_assignments(struct import *import, cJSON *map, char *const *assignments)

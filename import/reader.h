@@ -19,7 +19,9 @@
 /* Each adds the children of `import->path`, whose content is `text` (NULL for a directory). */
 typedef void reader_function(struct import *import, const char *text);
 reader_function systemd_read, supervisord_read, procfile_read, service_directory_read, pm2_read,
-    compose_read;
+    compose_read, crontab_read;
+/* The format of a crontab in one of cron's directories; NULL for any other path. */
+const char *crontab_format_of(const char *path);
 
 /* ---------------------------------------------------------------- reader.c */
 
@@ -78,6 +80,8 @@ cJSON *file_find(struct import *import, const char *directory, const char *patte
 const char *file_text(struct import *import, const char *path);
 /* The same, but NULL if the file does not exist. */
 const char *file_optional(struct import *import, const char *directory, const char *path);
+/* From /etc/passwd in the tree at `root`; `user` is a name or a number. NULL: it is not there. */
+const char *user_home(struct import *import, const char *root, const char *user);
 /* The importer's environment with the values of --env: what the other supervisor would inherit. */
 cJSON *import_environment(struct import *import);
 

@@ -133,16 +133,18 @@ void import_running(struct import *import, const char *shown)
                    "its files have changed, so rarer settings may not be those in force; run "
                    "systemctl daemon-reload");
     }
-    const char *triggers = property(import, shown, "TriggeredBy") ?: "";
-    if (*triggers != '\0') {
-        draft_lose(unit->child, LOSS_LOST, "TriggeredBy",
-                   "%s can start it, and brood has no such trigger; stop and mask that too",
-                   triggers);
-    }
     if (import->options->require == NULL) {
         draft_lose(unit->child, LOSS_NOTE, "placement",
                    "it may be placed on any node; --require keeps it where its files are");
     }
     override_settings(unit, shown);
     unit_convert(unit);
+    const char *triggers = property(import, shown, "TriggeredBy") ?: "";
+    bool is_imported = json_member(unit->child->spec, "schedule") != NULL &&
+                       text_matches(triggers, "^(\\S+\\.timer ?)+$");
+    if (*triggers != '\0' && !is_imported) {
+        draft_lose(unit->child, LOSS_LOST, "TriggeredBy",
+                   "%s can start it, and brood has no such trigger; stop and mask that too",
+                   triggers);
+    }
 }

@@ -8,7 +8,6 @@ static const char confinement[] =
     "MemoryDenyWriteExecute LockPersonality Inaccessible* ExecPaths NoExecPaths ProcSubset "
     "RemoveIPC KeyringMode AppArmorProfile SELinuxContext SmackProcessLabel SocketBind* MountFlags";
 static const char less_confined[] = "it runs without; brood's sandbox has no such setting";
-static const char no_socket[] = "brood passes no sockets; make the program listen by itself";
 static const char no_mounts[] =
     "brood does not wait for mounts; test for them in hooks.before_start";
 static const char unrelated[] = "brood starts, stops and reloads each child by itself";
@@ -21,7 +20,7 @@ static const struct loss_rule rules[] = {
      LOSS_NONE, NULL},
     {confinement, LOSS_UNCONFINED, less_confined},
     {"RootDirectory RootImage", LOSS_REFUSED, "brood changes no root; start it through chroot"},
-    {"Sockets FileDescriptorStore* OpenFile", LOSS_LOST, no_socket},
+    {"Sockets FileDescriptorStore* OpenFile", LOSS_LOST, UNIT_NO_SOCKET},
     {"Condition* Assert*", LOSS_LOST,
      "brood starts it regardless; choose nodes with placement.require, or test in a hook"},
     {"RestartPreventExitStatus", LOSS_LOST,
@@ -94,21 +93,6 @@ static void convert_environment_files(struct unit *unit)
     draft_set(unit->child, "env_files", files, "EnvironmentFile=");
 }
 
-static const char *home_of(struct unit *unit, const char *user)
-{
-    struct import *import = unit->import;
-    g_autoptr(GString) users =
-        import->machine->read(text_format(import, "%s/etc/passwd", unit->root), NULL);
-    for (const cJSON *line = text_lines(import, users ? users->str : NULL)->child; line;
-         line = line->next) {
-        g_auto(GStrv) fields = g_strsplit(line->valuestring, ":", -1);
-        if (g_strv_length(fields) == 7 && (!strcmp(fields[0], user) || !strcmp(fields[2], user)))
-            return text_keep(import, g_strdup(fields[5]));
-    }
-    draft_lose(unit->child, LOSS_LOST, "WorkingDirectory", "its user has no home here; set cwd");
-    return NULL;
-}
-
 static void convert_user(struct unit *unit)
 {
     struct draft *child = unit->child;
@@ -135,7 +119,11 @@ static void convert_user(struct unit *unit)
         draft_lose(child, LOSS_LOST, "WorkingDirectory", "cwd must exist; make it, or drop it");
         cwd.text += 1;
     }
-    if (text_among(cwd.text, "~")) cwd.text = home_of(unit, user.text ?: "root");
+    if (text_among(cwd.text, "~")) {
+        cwd.text = user_home(unit->import, unit->root, user.text ?: "root");
+        if (cwd.text == NULL)
+            draft_lose(child, LOSS_LOST, "WorkingDirectory", "its user has no home here; set cwd");
+    }
     draft_set_text(child, "cwd", cwd.text, cwd.why);
 }
 
@@ -320,7 +308,7 @@ static void convert_notify_access(struct unit *unit)
 static void convert_time_limit(struct unit *unit, struct unit_value timeout)
 {
     struct draft *child = unit->child;
-    if (!child->is_job || !isfinite(timeout.number)) return;
+    if (!isfinite(timeout.number)) return;
     if (json_is(child->spec, "restart", "temporary"))
         draft_set_number(child, "time_limit_ms", timeout.number, timeout.why);
     else draft_lose(child, LOSS_LOST, "TimeoutStartSec", "put timeout(1) in front of the command");
@@ -473,7 +461,7 @@ static void judge_streams(struct unit *unit)
     for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
         const char *stream = unit_text(unit, keys[i]).text;
         if (text_among(stream, "socket fd fd:*")) {
-            draft_lose(unit->child, LOSS_REFUSED, keys[i], no_socket);
+            draft_lose(unit->child, LOSS_REFUSED, keys[i], UNIT_NO_SOCKET);
         } else if (text_among(stream, "file:* append:* truncate:* tty* data")) {
             draft_lose(unit->child, LOSS_LOST, keys[i],
                        "input is /dev/null, and output goes to brood logs; redirect with sh -c");
@@ -519,14 +507,11 @@ static void convert_order(struct unit *unit)
 
 static void convert_relations(struct unit *unit)
 {
-    struct import *import = unit->import;
     struct draft *child = unit->child;
-    bool needs_socket = false;
     for (const cJSON *name = unit_words(unit, "Requires Requisite BindsTo")->child; name;
          name = name->next) {
         if (text_matches(name->valuestring, "(?<!^dbus)\\.socket$")) {
-            needs_socket = true;
-            draft_lose(child, LOSS_LOST, "Requires", "%s: %s", name->valuestring, no_socket);
+            draft_lose(child, LOSS_LOST, "Requires", "%s: %s", name->valuestring, UNIT_NO_SOCKET);
         } else if (!g_str_has_suffix(name->valuestring, ".target")) {
             draft_lose(child, LOSS_LOST, "Requires", "it runs with or without %s; start that too",
                        name->valuestring);
@@ -535,15 +520,6 @@ static void convert_relations(struct unit *unit)
     for (const cJSON *name = unit_words(unit, "Wants")->child; name != NULL; name = name->next)
         if (!g_str_has_suffix(name->valuestring, ".target"))
             draft_lose(child, LOSS_NOTE, "Wants", "it does not start %s", name->valuestring);
-    /* A unit that can be enabled by itself may do without the socket or timer of its name. */
-    enum loss_kind kind = unit_list(unit, "WantedBy") != NULL ? LOSS_NOTE : LOSS_LOST;
-    const char *here = path_directory(import, child->path);
-    const char *socket = text_format(import, "%s.socket", unit->prefix);
-    const char *timer = text_format(import, "%s.timer", unit->prefix);
-    if (!needs_socket && file_exists(import, here, socket))
-        draft_lose(child, kind, "Sockets", "%s: %s", socket, no_socket);
-    if (file_exists(import, here, timer))
-        draft_lose(child, kind, timer, "brood has no calendar; let the timer call brood run");
 }
 
 static void judge_unused(struct unit *unit)
@@ -583,7 +559,8 @@ void unit_convert(struct unit *unit)
     convert_limits(unit);
     convert_start(unit, type, start);
     convert_restart(unit);
-    convert_time_limit(unit, start);
+    unit_convert_triggers(unit);
+    if (text_among(type.text, "oneshot")) convert_time_limit(unit, start);
     convert_stop(unit, stop);
     judge_streams(unit);
     convert_order(unit);

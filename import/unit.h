@@ -16,7 +16,8 @@ struct unit {
     struct import *import;
     struct draft *child;
     const char *name, *prefix, *instance; /* "a@b.service", "a", "b"; without an @, NULL */
-    const char *root;                     /* of the tree that it is installed in; usually "" */
+    const char *type, *path; /* "service", or that of a trigger, such as "timer"; its file */
+    const char *root;        /* of the tree that it is installed in; usually "" */
     struct unit_line *first, *last;
 };
 
@@ -24,6 +25,8 @@ struct unit {
 
 /* `path`, or that of a@.service if it names an a@b.service that does not exist. */
 const char *unit_file_or_template(struct import *import, const char *path);
+/* The path of a unit in the first of `directories` that has it, or else its template; or NULL. */
+const char *unit_find(struct import *import, const cJSON *directories, const char *name);
 /* The path of a unit in the directory where systemd would find it or its template; or NULL. */
 const char *unit_find_installed(struct import *import, const char *name);
 
@@ -32,6 +35,8 @@ const char *unit_find_installed(struct import *import, const char *name);
 cJSON *unit_directories(struct import *import, const char *directory);
 
 struct unit *unit_new(struct import *import, const char *name);
+/* For the timer, path or socket unit at `path`. Its losses are those of `child`. */
+struct unit *unit_new_trigger(struct draft *child, const char *path);
 void unit_parse(struct unit *unit, const char *path, const char *text);
 void unit_parse_drop_ins(struct unit *unit);
 void unit_add(struct unit *unit, struct unit_line line);
@@ -83,6 +88,15 @@ bool unit_flag(struct unit *unit, const char *key);
 cJSON *unit_commands(struct unit *unit, const char *key);
 /* Sets command, hooks and reload. Times are in milliseconds. */
 void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms, double stop_ms);
+
+/* --------------------------------------------------------- unit_triggers.c */
+
+#define UNIT_NO_SOCKET "brood passes no sockets; make the program listen by itself"
+/* The name of the unit that the timer, path or socket unit at `path` starts; "" if it is masked. */
+const char *unit_started_by(struct import *import, const char *path);
+/* Gives the child the schedule of the timers that start it, and reports its other triggers. Call
+ * it after the restart policy has been set. */
+void unit_convert_triggers(struct unit *service);
 
 /* --------------------------------------------------------------- systemd.c */
 

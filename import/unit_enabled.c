@@ -14,40 +14,23 @@ struct search {
 
 static void add(struct search *search, const char *name)
 {
-    if (strchr(name, '/') != NULL || list_has(search->started, name) ||
+    if (*name == '\0' || strchr(name, '/') != NULL || list_has(search->started, name) ||
         !import_allows(search->import, (size_t)cJSON_GetArraySize(search->started)))
         return;
     list_append(search->started, name);
 }
 
-/* The file of a unit or of its template, or NULL. */
-static const char *find_file(const struct search *search, const char *name)
-{
-    struct import *import = search->import;
-    for (const cJSON *item = search->directories->child; item != NULL; item = item->next) {
-        const char *path =
-            unit_file_or_template(import, path_from(import, item->valuestring, name));
-        if (file_exists(import, "/", path)) return path;
-    }
-    return NULL;
-}
-
-static void add_named_in_file(struct search *search, const char *name, const char *path)
+static void add_named_in_file(struct search *search, const char *path)
 {
     static const char pattern[] =
-        "(?ms)\\A.*?^[ \t]*(Wants|Requires|BindsTo|Upholds|Unit|Service)[ \t]*=([^\n]*)";
+        "(?ms)\\A.*?^[ \t]*(Wants|Requires|BindsTo|Upholds)[ \t]*=([^\n]*)";
     struct import *import = search->import;
     g_autoptr(GString) bytes = import->machine->read(path, NULL);
     const char *text = bytes != NULL ? bytes->str : "", **parts;
-    const char **trigger = text_match(import, name, "^(.*)\\.(timer|socket|path)$");
-    for (; (parts = text_match(import, text, pattern)) != NULL; text += strlen(parts[0])) {
+    for (; (parts = text_match(import, text, pattern)) != NULL; text += strlen(parts[0]))
         for (const cJSON *word = text_split(import, parts[2], BLANKS)->child; word;
              word = word->next)
             add(search, word->valuestring);
-        if (text_among(parts[1], "Unit Service")) trigger = NULL;
-    }
-    if (trigger != NULL && !g_str_has_suffix(path, ".conf"))
-        add(search, text_format(import, "%s.service", trigger[1]));
 }
 
 /* Adds the units that `name` starts. False if it is masked. */
@@ -55,16 +38,19 @@ static bool add_pulled_in(struct search *search, const char *name)
 {
     static const char *const links[] = {"wants", "requires", "upholds"};
     struct import *import = search->import;
-    const char *file = find_file(search, name);
+    const char *found = unit_find(import, search->directories, name);
+    const char *file = found == NULL ? NULL : unit_file_or_template(import, found);
     const char *target = file == NULL ? NULL : text_keep(import, import->machine->link(file));
     if (text_among(target, "/dev/null")) return false;
     if (target != NULL && strchr(name, '@') == NULL) add(search, path_name(target)); /* an alias */
-    if (file != NULL) add_named_in_file(search, name, file);
+    if (file != NULL) add_named_in_file(search, file);
+    if (found != NULL && text_matches(name, "\\.(timer|socket|path)$"))
+        add(search, unit_started_by(import, found));
     for (const cJSON *item = search->directories->child; item != NULL; item = item->next) {
         const char *own = path_from(import, item->valuestring, name);
         const cJSON *paths = file_find(import, text_format(import, "%s.d", own), "*.conf");
         for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
-            add_named_in_file(search, name, path->valuestring);
+            add_named_in_file(search, path->valuestring);
         for (size_t i = 0; i < G_N_ELEMENTS(links); i++) {
             paths = file_find(import, text_format(import, "%s.%s", own, links[i]), "*");
             for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)

@@ -1,6 +1,8 @@
 /* unit_file.c — where a unit's files are, their syntax, and specifiers: systemd.unit(5). */
 #include "import/unit.h"
 
+#define UNIT_TYPES "service|timer|path|socket"
+
 /* The first one wins. */
 static const char *const search_path[] = {
     "/etc/systemd/system.control",   "/run/systemd/system.control", "/run/systemd/transient",
@@ -11,21 +13,27 @@ static const char *const search_path[] = {
 
 const char *unit_file_or_template(struct import *import, const char *path)
 {
-    const char **parts = text_match(import, path, "^(.*/[^/@]+)@[^/]+\\.service$");
+    const char **parts = text_match(import, path, "^(.*/[^/@]+)@[^/]+\\.(" UNIT_TYPES ")$");
     if (parts == NULL || file_exists(import, "/", path)) return path;
-    return text_format(import, "%s@.service", parts[1]);
+    return text_format(import, "%s@.%s", parts[1], parts[2]);
+}
+
+const char *unit_find(struct import *import, const cJSON *directories, const char *name)
+{
+    const char *of_template = NULL;
+    for (const cJSON *directory = directories->child; directory; directory = directory->next) {
+        const char *path = path_from(import, directory->valuestring, name);
+        if (file_exists(import, "/", path)) return path;
+        if (of_template == NULL && strchr(name, '@') != NULL &&
+            file_exists(import, "/", unit_file_or_template(import, path)))
+            of_template = path;
+    }
+    return of_template;
 }
 
 const char *unit_find_installed(struct import *import, const char *name)
 {
-    const char *of_template = NULL;
-    for (size_t i = 0; i < G_N_ELEMENTS(search_path); i++) {
-        const char *path = path_from(import, search_path[i], name);
-        if (file_exists(import, "/", path)) return path;
-        if (of_template == NULL && file_exists(import, "/", unit_file_or_template(import, path)))
-            of_template = path;
-    }
-    return of_template;
+    return unit_find(import, unit_directories(import, search_path[0]), name);
 }
 
 /* "/srv/tree" for a unit in /srv/tree/lib/systemd/system. NULL: it is not installed. */
@@ -48,18 +56,36 @@ cJSON *unit_directories(struct import *import, const char *directory)
     return directories;
 }
 
-struct unit *unit_new(struct import *import, const char *name)
+/* `stem` is the unit's name without its type. */
+static struct unit *new_unit(struct draft *child, const char *path, const char *stem,
+                             const char *type)
 {
-    const char **parts = text_match(import, name, "(?s)^(([^@]*?)(@.*?)?)(?:\\.service)?$");
+    struct import *import = child->import;
+    const char *at = strchr(stem, '@');
     struct unit *unit = import_allocate(import, sizeof *unit);
     *unit = (struct unit){.import = import,
-                          .child = draft_new(import, parts[1]),
-                          .name = text_format(import, "%s.service", parts[1]),
-                          .prefix = parts[2],
-                          .instance = *parts[3] == '@' ? parts[3] + 1 : NULL,
-                          .root = root_of(import, path_directory(import, import->path)) ?: ""};
+                          .child = child,
+                          .name = text_format(import, "%s.%s", stem, type),
+                          .prefix = text_keep(import, g_strndup(stem, strcspn(stem, "@"))),
+                          .instance = at == NULL ? NULL : at + 1,
+                          .type = type,
+                          .path = path,
+                          .root = root_of(import, path_directory(import, path)) ?: ""};
+    return unit;
+}
+
+struct unit *unit_new(struct import *import, const char *name)
+{
+    const char *stem = text_match(import, name, "(?s)^(.*?)(?:\\.service)?$")[1];
+    struct unit *unit = new_unit(draft_new(import, stem), import->path, stem, "service");
     unit->child->original = unit->name;
     return unit;
+}
+
+struct unit *unit_new_trigger(struct draft *child, const char *path)
+{
+    const char **parts = text_match(child->import, path_name(path), "(?s)^(.*?)\\.?([^.]*)$");
+    return new_unit(child, path, parts[1], parts[2]);
 }
 
 /* ------------------------------------------------------------------ syntax */
@@ -73,6 +99,13 @@ void unit_add(struct unit *unit, struct unit_line line)
     unit->last = added;
 }
 
+static bool is_section_of(const struct unit *unit, const char *section)
+{
+    g_autofree char *own =
+        g_strdup_printf("[%c%s]", g_ascii_toupper(unit->type[0]), unit->type + 1);
+    return text_among(section, "[Unit] [Install]") || text_among(section, own);
+}
+
 static void parse_line(struct unit *unit, char *text, const char *place, const char **section)
 {
     char *equals = strchr(text, '=');
@@ -80,14 +113,15 @@ static void parse_line(struct unit *unit, char *text, const char *place, const c
         if (!g_str_has_suffix(text, "]"))
             draft_lose(unit->child, LOSS_REFUSED, place, "the section's name lacks its ]");
         *section = text;
-    } else if (equals != NULL && text_among(*section, "[Unit] [Service] [Install]")) {
+    } else if (equals != NULL && is_section_of(unit, *section)) {
         *equals = '\0';
         unit_add(unit, (struct unit_line){.section = *section,
                                           .key = g_strchomp(text),
                                           .value = g_strchug(equals + 1),
                                           .place = place});
     } else if (*text != '\0' && !text_among(*section, "[X-*")) {
-        draft_lose(unit->child, LOSS_NOTE, place, "no setting of a service; systemd ignores it");
+        draft_lose(unit->child, LOSS_NOTE, place, "no setting of a %s; systemd ignores it",
+                   unit->type);
     }
 }
 
@@ -125,10 +159,10 @@ static cJSON *names_with_drop_ins(struct unit *unit)
     cJSON *names = list_new(import);
     list_append(names, unit->name);
     if (unit->instance != NULL)
-        list_append(names, text_format(import, "%s@.service", unit->prefix));
+        list_append(names, text_format(import, "%s@.%s", unit->prefix, unit->type));
     for (int size = (int)strlen(unit->prefix); size > 1; size--)
         if (unit->prefix[size - 1] == '-')
-            list_append(names, text_format(import, "%.*s.service", size, unit->prefix));
+            list_append(names, text_format(import, "%.*s.%s", size, unit->prefix, unit->type));
     return names;
 }
 
@@ -154,13 +188,13 @@ void unit_parse_drop_ins(struct unit *unit)
 {
     struct import *import = unit->import;
     g_autoptr(GTree) found = g_tree_new(compare_names);
-    const cJSON *directories = unit_directories(import, path_directory(import, import->path));
+    const cJSON *directories = unit_directories(import, path_directory(import, unit->path));
     const cJSON *names = names_with_drop_ins(unit);
     for (const cJSON *directory = directories->child; directory; directory = directory->next)
         for (const cJSON *name = names->child; name != NULL; name = name->next)
             find_drop_ins(import, directory->valuestring, name->valuestring, found);
     for (const cJSON *directory = directories->child; directory; directory = directory->next)
-        find_drop_ins(import, directory->valuestring, "service", found);
+        find_drop_ins(import, directory->valuestring, unit->type, found);
     for (GTreeNode *node = g_tree_node_first(found); node != NULL; node = g_tree_node_next(node))
         unit_parse(unit, g_tree_node_value(node), file_text(import, g_tree_node_value(node)));
 }
@@ -233,7 +267,8 @@ static const char *specifier(struct unit *unit, char letter)
     switch (letter) {
     case 'n': return unit->name;
     case 'N':
-        return text_keep(import, g_strndup(unit->name, strlen(unit->name) - strlen(".service")));
+        return text_keep(import,
+                         g_strndup(unit->name, strlen(unit->name) - strlen(unit->type) - 1));
     case 'p': return unit->prefix;
     case 'i': return unit->instance ?: "";
     case 'j': return dash == NULL ? unit->prefix : dash + 1;
@@ -241,7 +276,7 @@ static const char *specifier(struct unit *unit, char letter)
     case 'I':
     case 'J': return unescape(import, specifier(unit, g_ascii_tolower(letter)));
     case 'f': return path_from(import, "/", unescape(import, unit->instance ?: unit->prefix));
-    case 'y': return unit_file_or_template(import, unit->child->path) + strlen(unit->root);
+    case 'y': return unit_file_or_template(import, unit->path) + strlen(unit->root);
     case 'Y': return path_directory(import, specifier(unit, 'y'));
     default: return fixed[(int)letter] ?: specifier_of_machine(unit, letter);
     }

@@ -15,7 +15,7 @@ static bool is_in_its_section(const struct unit_line *line)
         return text_among(line->section, "[Install]");
     bool general = text_among(line->key, "Description After Wants Requires Requisite BindsTo "
                                          "StartLimitIntervalSec Before Conflicts PartOf");
-    return text_among(line->section, general ? "[Unit]" : "[Service]");
+    return text_among(line->section, general ? "[Unit]" : "[Service] [Timer] [Path] [Socket]");
 }
 
 const struct unit_line *unit_next(struct unit *unit, const struct unit_line *after,

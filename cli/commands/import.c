@@ -34,9 +34,10 @@ static const struct cli_option import_options[] = {
     {"all", 0, OPTION_FLAG(&chosen.all),
      "Also import services that their supervisor does not start"},
     {"format", 0, OPTION_TEXT(&chosen.format, "NAME"),
-     "systemd, supervisord, procfile, honcho, runit, s6, daemontools, pm2 or compose"},
+     "systemd, crontab, cron.d, supervisord, procfile, honcho, runit, s6, daemontools, pm2, "
+     "compose"},
     {"name", 0, OPTION_TEXT(&chosen.name, "NAME"),
-     "Name of the unit or service directory (default: from its path)"},
+     "Name of the unit or service directory, or a crontab's owner (default: from its path)"},
     {"env", 'e', OPTION_TEXTS(&chosen.env, "NAME[=VALUE]"),
      "A variable that the former supervisor had (repeatable)"},
     {"require", 0, OPTION_TEXTS(&chosen.require, "CONSTRAINT"),
@@ -397,8 +398,9 @@ const struct command import_command = {
     .summary = "Convert systemd units, compose files and others to manifests",
     .usage = "[OPTION...] FILE|DIRECTORY|UNIT...",
     .description =
-        "Prints a manifest for systemd units, supervisord.conf, a Procfile, runit or s6\n"
-        "directories, a pm2 file or a compose file: in YAML, or in JSON with -o json.\n"
+        "Prints a manifest for systemd services and timers, crontabs, supervisord.conf, a\n"
+        "Procfile, runit or s6 directories, a pm2 file or a compose file: in YAML, or in\n"
+        "JSON with -o json.\n"
         "What would behave differently goes to standard error, worst first.\n\n"
         "  brood import redis-server.service >redis.yaml",
     .arguments = {0, UNLIMITED},

@@ -70,6 +70,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                      .defaults = size % 5 == 0,
                                      .all = size % 7 == 0,
                                      .format = size % 23 == 0 ? (char *)"honcho" : NULL};
+    if (*text == '*') options.format = (char *)"cron.d";
     struct import import = {.machine = &machine, .options = &options};
     import_begin(&import);
     if (g_str_has_prefix(second->str, "Id=")) import_running(&import, second->str);
@@ -85,6 +86,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 void fuzz_seed(GPtrArray *corpus)
 {
     static const char *const more[] = {
+        "*/5 1-3 * jan mon a b\\%c%d%\nMAILTO='a'\nCRON_TZ=UTC\n@daily a b &\n@reboot a b\n",
+        "[Service]\nExecStart=/a\n\f[Timer]\nUnit=a-b@.service\nOnUnitActiveSec=1h\n"
+        "OnCalendar=Mon..Fri,Sun *-1/2-* 1..5/2,7:0:0 UTC\nOnCalendar=daily\nPersistent=1\n",
         "#!/bin/sh\nexec chpst -u a -e ./env a\n\f15\n",
         "[Service]\nExecStart=@/a b 'c d'\n\fId=a.service\nFragmentPath=" MAIN "\n"
         "DropInPaths=\"/a b\" /c\nEnvironment=\"A=\\$b %\"\nEnvironmentFiles=/e "

@@ -1,0 +1,190 @@
+/* crontab.c — crontab(5), as Debian's cron reads it. Each entry becomes a job. The format "cron.d"
+ * is that of /etc/crontab and /etc/cron.d, whose entries name a user; "crontab" is a user's own. */
+#include "import/schedule.h"
+
+#define SYSTEM_PATH "(/etc/crontab|/cron\\.d/[^/]+)$"
+#define USER_PATH "/(spool/cron|crontabs)/[^/]+$"
+
+struct crontab {
+    struct import *import;
+    const char *name;
+    const char *owner; /* of a user's crontab; NULL if it is not known */
+    const char *root;  /* of the tree that it is installed in; usually "" */
+    bool names_users;
+    cJSON *variables; /* those assigned above the current line */
+};
+
+const char *crontab_format_of(const char *path)
+{
+    if (text_matches(path, SYSTEM_PATH)) return "cron.d";
+    return text_matches(path, USER_PATH) ? "crontab" : NULL;
+}
+
+/* Returns the name and the value as groups 1 and 2, or NULL if the line is no assignment. Quotes
+ * around the value are removed; nothing in it is expanded. */
+static const char **match_assignment(struct import *import, const char *line)
+{
+    return text_match(import, line, "^([^\\s=]+)\\s*=\\s*(?|\"(.*)\"|'(.*)'|(.*))$");
+}
+
+/* Copies `*text` up to the first `%` that no backslash escapes, and moves `*text` behind it, or
+ * sets it to NULL if there is none. A backslash is removed only before one of `escaped`. */
+static const char *read_until_percent(struct import *import, const char **text, const char *escaped)
+{
+    GString *part = g_string_new(NULL);
+    const char *at = *text;
+    for (; *at != '\0' && *at != '%'; at++) {
+        if (at[0] == '\\' && at[1] != '\0' && strchr(escaped, *++at) == NULL)
+            g_string_append_c(part, '\\');
+        g_string_append_c(part, *at);
+    }
+    *text = *at == '%' ? at + 1 : NULL;
+    return text_keep(import, g_string_free(part, FALSE));
+}
+
+/* The first `%` ends the command. The rest is its input, in which each `%` ends a line. */
+static void convert_command(struct draft *child, const char *shell, const char *text,
+                            const char *place)
+{
+    struct import *import = child->import;
+    const char *script = read_until_percent(import, &text, "%\\");
+    cJSON *command = words_of_script(import, shell, script);
+    if (text != NULL && *text != '\0') {
+        command = words_of_script(
+            import, "/bin/sh", "script=$1; shift; printf '%s\\n' \"$@\" | \"$0\" -c \"$script\"");
+        list_append(command, shell);
+        list_append(command, script);
+        while (text != NULL && *text != '\0')
+            list_append(command, read_until_percent(import, &text, "%"));
+        draft_lose(child, LOSS_NOTE, "%",
+                   "as in cron, it ends the command, and the rest of the line is its input");
+    }
+    draft_set(child, "command", command, place);
+    if (text_matches(script, "&\\s*$"))
+        draft_lose(child, LOSS_LOST, "&", "no process outlives a job; run it in the foreground");
+}
+
+static void convert_environment(const struct crontab *crontab, struct draft *child,
+                                const char *user)
+{
+    struct import *import = crontab->import;
+    const char *mail = json_string(crontab->variables, "MAILTO");
+    const char *home = json_string(crontab->variables, "HOME");
+    if (home == NULL) home = user_home(import, crontab->root, user);
+    draft_set_text(child, "user", user, crontab->names_users ? "its entry" : "the crontab's owner");
+    if (home == NULL)
+        draft_lose(child, LOSS_LOST, "HOME",
+                   "cron starts it in the home of %s, who is not in /etc/passwd; set cwd", user);
+    else if (file_exists(import, "/", text_format(import, "%s%s", crontab->root, home)))
+        draft_set_text(child, "cwd", home, "cron starts it in its home");
+    else draft_lose(child, LOSS_NOTE, "HOME", "its home does not exist here, so cwd is not set");
+    draft_set(child, "env", crontab->variables, "cron's defaults, and the variables above it");
+    draft_lose(child, LOSS_NOTE, "environment",
+               "cron may also pass the variables of /etc/environment; add them with --env");
+    if (g_strcmp0(mail, "") != 0)
+        draft_lose(child, mail == NULL ? LOSS_NOTE : LOSS_LOST, "MAILTO",
+                   "brood mails no output; see brood runs and brood logs");
+}
+
+static void convert_schedule(const struct crontab *crontab, struct draft *child, const char *times,
+                             const char *place)
+{
+    struct import *import = crontab->import;
+    const char *expression = list_join(import, text_split(import, times, BLANKS), " ");
+    const char *zone = json_string(crontab->variables, "CRON_TZ");
+    struct fault fault;
+    if (strcmp(expression, "@reboot") == 0) {
+        draft_lose(child, LOSS_LOST, expression,
+                   "it runs once when it is applied, and not after each boot; if it is a daemon, "
+                   "set restart: permanent");
+        return;
+    }
+    if (!cron_parse(expression, &(struct cron){0}, "", &fault)) {
+        draft_lose(child, LOSS_REFUSED, place, "%s", fault.detail);
+        return;
+    }
+    draft_set_cron(child, expression, zone, crontab->root, place);
+    draft_set_text(child, "schedule.missed", "skip", "cron does not catch up");
+    draft_lose(child, LOSS_NOTE, "overlap",
+               "brood skips a due time while the previous run lasts; cron starts another run");
+    if (zone != NULL)
+        draft_lose(child, LOSS_NOTE, "CRON_TZ",
+                   "brood follows it as cronie does; Debian's cron "
+                   "ignores it");
+    if (text_matches(expression, "(?i)(?<!sun|0)-sun"))
+        draft_lose(child, LOSS_LOST, place,
+                   "Debian's cron never matches a range that ends in 'sun', but brood does");
+    if (json_member(crontab->variables, "RANDOM_DELAY") != NULL)
+        draft_lose(child, LOSS_LOST, "RANDOM_DELAY", "brood adds no delay; choose another minute");
+}
+
+static void read_entry(const struct crontab *crontab, const char *name, const char *line,
+                       const char *place)
+{
+    struct import *import = crontab->import;
+    struct draft *child = draft_new(import, name);
+    const char **parts =
+        text_match(import, line,
+                   crontab->names_users ? "^(@\\S++|(?!@)(?:\\S++\\s++){4}\\S++)\\s+(\\S+)\\s+(.+)"
+                                        : "^(@\\S++|(?!@)(?:\\S++\\s++){4}\\S++)()\\s+(.+)");
+    child->is_job = true;
+    if (parts == NULL) {
+        draft_lose(child, LOSS_REFUSED, place, "expected five time fields, %sand a command",
+                   crontab->names_users ? "a user, " : "");
+        return;
+    }
+    const char *user = crontab->names_users ? parts[2] : crontab->owner;
+    if (user == NULL) {
+        draft_lose(child, LOSS_REFUSED, "user",
+                   "the crontab's owner is not known; pass --name USER, or --format cron.d if each "
+                   "entry names a user");
+        return;
+    }
+    convert_schedule(crontab, child, parts[1], place);
+    draft_set_text(child, "restart", "temporary", "it is a job");
+    convert_command(child, json_string(crontab->variables, "SHELL"), parts[3], place);
+    convert_environment(crontab, child, user);
+    /* Such as a package manager's backup, "name.dpkg-old". */
+    if (text_matches(import->path, "/cron\\.d/[\\w-]*[^\\w/-][^/]*$"))
+        draft_leave_out(child, "file name");
+}
+
+static bool is_entry(struct import *import, const char *line)
+{
+    return *line != '\0' && *line != '#' && match_assignment(import, line) == NULL;
+}
+
+void crontab_read(struct import *import, const char *text)
+{
+    const char *file = path_name(import->path), *given = import->options->name;
+    const char **tree = text_match(import, import->path, "^(.*)/(etc|var/spool)/cron");
+    struct crontab crontab = {
+        .import = import,
+        .name = given
+                    ?: strcmp(file, "-") == 0 ? "cron"
+                                              : file,
+        .owner = given
+                     ?: text_matches(import->path, USER_PATH) ? file
+                                                              : NULL,
+        .root = tree == NULL ? "" : tree[1],
+        .names_users = strcmp(import->format, "cron.d") == 0,
+        .variables = map_new(import),
+    };
+    map_set(crontab.variables, "SHELL", "/bin/sh");
+    map_set(crontab.variables, "PATH", "/usr/bin:/bin");
+    const cJSON *lines = text_lines(import, text);
+    unsigned entries = 0, entry = 0, number = 1;
+    for (const cJSON *item = lines->child; item != NULL; item = item->next)
+        entries += is_entry(import, text_strip(import, item->valuestring));
+    for (const cJSON *item = lines->child; item && !import->error; item = item->next, number++) {
+        const char *line = text_strip(import, item->valuestring);
+        const char **assignment = *line == '#' ? NULL : match_assignment(import, line);
+        if (assignment != NULL && strcmp(assignment[1], "LOGNAME") != 0) /* cron sets that */
+            map_set(crontab.variables, assignment[1], assignment[2]);
+        if (!is_entry(import, line)) continue;
+        read_entry(&crontab,
+                   entries == 1 ? crontab.name
+                                : text_format(import, "%.56s-%u", crontab.name, ++entry),
+                   line, text_format(import, "%s:%u", file, number));
+    }
+}
