@@ -324,6 +324,20 @@ def the_drawer_shows_fields_spec_and_timeline(trial):
 
 
 @check
+def the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
+    command = ["/bin/sh", "-c", "echo disk full; exit 3"]
+    trial.api.put("dash-job", command, wait="stopped", restart="temporary")
+    trial.go("#/child/dash-job/runs")
+    trial.wait_text("#drawer-panel", "exit code 3")
+    trial.browser.click("#drawer-panel summary")
+    trial.wait_text("#drawer-panel pre", "disk full")
+    trial.shot("runs")
+    trial.browser.click('#drawer [data-action="dismiss"]')
+    trial.browser.wait("return document.querySelector('[data-action=dismiss]') === null;")
+    expect(trial.api.child("dash-job")["failed_run"] is None, "the failure is still open")
+
+
+@check
 def the_log_is_shown_and_followed(trial):
     browser = trial.browser
     trial.go("#/child/dash-ticker/logs")
@@ -740,6 +754,7 @@ def main():
             "dash-broken",
             "dash-later",
             "dash-daemon",
+            "dash-job",
         ):
             api.remove(f"/v1/children/{name}?wait&timeout_ms=20000")
         api.remove("/v1/services/dash-web")
