@@ -445,7 +445,7 @@ def apply_says_what_its_wait_has_not_shown(cluster):
     )
 
 
-@scenario(servers=1, agents=0)
+@scenario(servers=1, agents=1)
 def next_prints_the_due_times_of_expressions_and_jobs(cluster):
     def due_times(*arguments):
         after = ["--after", "2027-03-27T12:00:00Z"]
@@ -463,7 +463,7 @@ def next_prints_the_due_times_of_expressions_and_jobs(cluster):
     )
     check(cluster, DONE, "pause", "poll")
     expect("paused" in cluster.run("next", "poll").stderr, "a paused job is not pointed out")
-    check(cluster, DONE, "run", "web", "--", "/bin/true")
+    check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
     check(cluster, FAILED, "next", "web")
     check(cluster, NOT_FOUND, "next", "nobody")
     check(cluster, USAGE, "next", "0 0 13 * 5")
