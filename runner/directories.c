@@ -211,7 +211,7 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
     return true;
 }
 
-/* For a mount point, rmdir says EBUSY. */
+/* A mount point is never entered, because rmdir fails for it with EBUSY and not ENOTEMPTY. */
 static bool remove_tree(int parent, const char *name, unsigned depth)
 {
     if (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||

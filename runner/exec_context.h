@@ -49,13 +49,12 @@ void directories_export(struct exec_context *context);
 bool directories_make(struct exec_context *context, struct start_failure *failure);
 /* The runtime directories that are not to be preserved, and that no other child uses. */
 void directories_remove(const struct exec_context *context);
-/* Removes an entry with all below it. Follows no link and enters no mount point. False with errno.
- */
+/* Removes a file or a tree, without following links or entering mount points. False with errno. */
 bool directory_remove_tree(int parent, const char *name);
 
 /* private_tmp.c. Fills `tmps`; call it outside the sandbox. */
 bool private_tmp_make(struct exec_context *context, struct start_failure *failure);
-/* With their content. The caller must not have them mounted. */
+/* Removes them with their content. The caller must not have them mounted. */
 void private_tmp_remove(const struct exec_context *context);
 
 /* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */

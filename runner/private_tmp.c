@@ -19,13 +19,22 @@ static char *name_prefix(const struct exec_context *context)
     return g_strdup_printf("brood-private-%s-", context->spec->name);
 }
 
-static void remove_if_unused(int parent, const char *name)
+/* Anyone can create an entry in /tmp, or move a directory there that is writable for them. Neither
+ * gives a directory that belongs to this user and is closed to all others. False with errno. */
+static bool is_private(int directory)
 {
     struct stat status;
+    if (fstat(directory, &status) != 0) return false;
+    errno = EPERM;
+    return status.st_uid == geteuid() && (status.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+}
+
+static void remove_if_unused(int parent, const char *name)
+{
     int outer = openat(parent, name, DIRECTORY_FLAGS);
     if (outer < 0) return;
-    if (fstat(outer, &status) == 0 && status.st_uid == geteuid() &&
-        flock(outer, LOCK_EX | LOCK_NB) == 0 && !directory_remove_tree(parent, name))
+    if (is_private(outer) && flock(outer, LOCK_EX | LOCK_NB) == 0 &&
+        !directory_remove_tree(parent, name))
         exec_context_log("private directory '%s' cannot be removed: %s", name, g_strerror(errno));
     close(outer);
 }
@@ -57,7 +66,8 @@ static bool make_one(const struct exec_context *context, const char *path, struc
     if (mkdtemp(outer) == NULL) return false;
     tmp->source = g_build_filename(outer, "tmp", NULL);
     tmp->lock = open(outer, DIRECTORY_FLAGS);
-    return tmp->lock >= 0 && flock(tmp->lock, LOCK_EX) == 0 &&
+    /* Until it is locked, another runner may remove it, and then anyone could take its name. */
+    return tmp->lock >= 0 && is_private(tmp->lock) && flock(tmp->lock, LOCK_EX) == 0 &&
            mkdirat(tmp->lock, "tmp", 0700) == 0 && fchmodat(tmp->lock, "tmp", 01777, 0) == 0;
 }
 

@@ -60,8 +60,7 @@ void runner_spawn(struct runner *runner, const Brood__Hook *hook);
 bool runner_adopt(struct runner *runner, pid_t pid);
 void task_signal(const struct task *task, int number);
 
-/* notify_relay.c. Opens `relay`, and puts its name into the program's variables. False with errno.
- */
+/* notify_relay.c. Opens `relay`, and sets the program's NOTIFY_SOCKET to it. False with errno. */
 bool notify_relay_open(struct runner *runner);
 /* Handles the datagrams that have come, if there is a relay. `main_pid` was the main process before
  * the last reaping, or 0: what it has sent counts even if it has ended since. Never blocks. */

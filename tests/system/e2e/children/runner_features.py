@@ -460,6 +460,26 @@ def a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_kill(cl
         child.becomes("stopped")
         expect_equal(found(), [], "what is left")
 
+    # Another user could have put these there: a link, and a directory that is open to all.
+    victim = child.home / "victim"
+    victim.mkdir(mode=0o700)
+    (victim / "kept").touch()
+    link, moved = (pathlib.Path(f"/tmp/brood-private-{child.name}-{x * 6}") for x in "ab")
+    link.symlink_to(victim)
+    moved.mkdir()
+    try:
+        moved.chmod(0o777)
+        child.ask("start")
+        wait_until("it has written", lambda: len(found("/tmp/mark")) == 2, 10 * cluster.slow)
+        child.ask("stop")
+        child.becomes("stopped")
+        expect_equal(sorted(found()), [link, moved], "what is left of others")
+        expect_equal((victim / "kept").exists(), True, "the file behind the link")
+    finally:
+        link.unlink(missing_ok=True)
+        if moved.exists():
+            moved.rmdir()
+
 
 @scenario(servers=1, agents=1, lease_ms=4000)
 def the_fence_kills_hooks_of_every_kind(cluster):
