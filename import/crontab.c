@@ -109,8 +109,7 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
                "brood skips a due time while the previous run lasts; cron starts another run");
     if (zone != NULL)
         draft_lose(child, LOSS_NOTE, "CRON_TZ",
-                   "brood follows it as cronie does; Debian's cron "
-                   "ignores it");
+                   "brood follows it as cronie does; Debian's cron ignores it");
     if (text_matches(expression, "(?i)(?<!sun|0)-sun"))
         draft_lose(child, LOSS_LOST, place,
                    "Debian's cron never matches a range that ends in 'sun', but brood does");
@@ -158,14 +157,12 @@ void crontab_read(struct import *import, const char *text)
 {
     const char *file = path_name(import->path), *given = import->options->name;
     const char **tree = text_match(import, import->path, "^(.*)/(etc|var/spool)/cron");
+    const char *name = strcmp(file, "-") == 0 ? "cron" : file;
+    const char *owner = text_matches(import->path, USER_PATH) ? file : NULL;
     struct crontab crontab = {
         .import = import,
-        .name = given
-                    ?: strcmp(file, "-") == 0 ? "cron"
-                                              : file,
-        .owner = given
-                     ?: text_matches(import->path, USER_PATH) ? file
-                                                              : NULL,
+        .name = given ?: name,
+        .owner = given ?: owner,
         .root = tree == NULL ? "" : tree[1],
         .names_users = strcmp(import->format, "cron.d") == 0,
         .variables = map_new(import),

@@ -4,7 +4,7 @@
 #define FIRST_PORT 5000
 #define PORTS_PER_TYPE 100
 
-/* These two are false if the line is no assignment. */
+/* Both readers return false if the line is not an assignment. */
 static bool read_foreman_variable(struct import *import, cJSON *env, const char *line)
 {
     const char **parts = text_match(import, line, "^(\\w+)=(?:'(.*)'|\"(.*)\"|(.*))$");
@@ -128,7 +128,7 @@ static void read_type(struct import *import, const char *type, const char *comma
     }
 }
 
-/* By its number, because a line may hold a secret. */
+/* Reports a line by its number only, because it may contain a secret. */
 static void lose_line(struct import *import, const char *file, unsigned number, const char *line)
 {
     if (!text_matches(line, "^\\s*(#|$)"))

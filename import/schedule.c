@@ -18,6 +18,7 @@ void draft_set_cron(struct draft *child, const char *expression, const char *zon
                     const char *why)
 {
     struct import *import = child->import;
+    if (zone != NULL && *zone == '\0') zone = NULL;
     const char *zone_why = zone == NULL ? "the local time zone" : why;
     zone = zone ?: zone_of_tree(import, root) ?: zone_of_tree(import, "");
     if (zone == NULL && file_exists(import, "/", "/etc/localtime"))
@@ -25,6 +26,9 @@ void draft_set_cron(struct draft *child, const char *expression, const char *zon
                    "it does not name the local time zone, so UTC applies; set schedule.time_zone");
     child->is_job = true;
     draft_set_text(child, "schedule.cron", expression, why);
-    if (!text_among(zone, "UTC Etc/UTC"))
-        draft_set_text(child, "schedule.time_zone", zone, zone_why);
+    if (zone == NULL || text_among(zone, "UTC Etc/UTC")) return;
+    draft_set_text(child, "schedule.time_zone", zone, zone_why);
+    if (import->machine->kind(path_from(import, "/usr/share/zoneinfo", zone)) != FILE_PRESENT)
+        draft_lose(child, LOSS_LOST, "time zone",
+                   "'%.64s' is not in /usr/share/zoneinfo; check schedule.time_zone", zone);
 }

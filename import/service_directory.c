@@ -4,10 +4,8 @@
 
 /* For the entries of the directory, by their names. */
 #define COMMON_RULES                                                                               \
-    {"run down env data supervise README*", LOSS_NONE, NULL},                                      \
-        {"log", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},              \
-        {"finish", LOSS_LOST,                                                                      \
-         "it is not run; if it can do without its arguments, add it to hooks.after_stop"}
+    {"run finish down env data supervise README*", LOSS_NONE, NULL},                               \
+        {"log", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"}
 
 static const struct loss_rule runit_rules[] = {
     COMMON_RULES,
@@ -72,6 +70,55 @@ static void convert_s6_longrun(struct draft *child, const char *run)
                    "brood pipes no child into another; write the pipeline as one command");
 }
 
+/* The command of a hook that runs `finish` with its arguments: the exit code and 0, or else -1 (for
+ * s6, 256) and the number of the signal. s6 adds the name of the service. */
+static cJSON *finish_command(const struct draft *child, bool is_s6)
+{
+    struct import *import = child->import;
+    const char *script = text_format(
+        import,
+        "[ \"$EXIT_CODE\" = exited ] && exec ./finish \"$EXIT_STATUS\" 0 \"$@\"; n=1; "
+        "while [ $n -lt 64 ] && [ \"$(kill -l $n)\" != \"$EXIT_STATUS\" ]; do n=$((n+1)); done; "
+        "exec ./finish %d $n \"$@\"",
+        is_s6 ? 256 : -1);
+    cJSON *command = words_of_script(import, "/bin/sh", script);
+    list_append(command, "sh");
+    if (is_s6) list_append(command, path_name(child->path));
+    return command;
+}
+
+static void convert_finish(struct draft *child, bool is_s6)
+{
+    /* In a container, `finish` often ends process 1, which on a node would be the machine's. */
+    static const char controls_supervisor[] =
+        "(?m)^[^#\n]*\\b(sv|svc|runit-init|s6-(sv\\w+|rc|permafailon|linux-init\\S*)|supervise|"
+        "finish-default|halt|poweroff|reboot|shutdown|p?kill|killall5?|exit 125)\\b";
+    struct import *import = child->import;
+    if (!file_exists(import, child->path, "finish")) return;
+    if (text_among(child->format, "daemontools")) {
+        draft_lose(child, LOSS_NOTE, "finish", "daemontools does not run it, and nor does brood");
+        return;
+    }
+    g_autoptr(GString) file = import->machine->read(path_from(import, child->path, "finish"), NULL);
+    if (file == NULL || !g_str_has_prefix(file->str, "#!") ||
+        !g_utf8_validate(file->str, (gssize)file->len, NULL) ||
+        text_matches(file->str, controls_supervisor)) {
+        draft_lose(child, LOSS_LOST, "finish",
+                   "it is not run, because it may control its supervisor or the machine; add its "
+                   "clean-up to hooks.after_stop");
+        return;
+    }
+    cJSON *hooks = list_new(import), *hook = cJSON_CreateObject();
+    cJSON_AddItemToArray(hooks, hook);
+    json_put(hook, "command", cJSON_Duplicate(finish_command(child, is_s6), true));
+    cJSON_AddTrueToObject(hook, "ignore_failure");
+    const char *timeout = read_setting(child, "timeout-finish");
+    double timeout_ms = !is_s6 ? 0 : *timeout == '\0' ? 5000 : text_integer(timeout, 10);
+    if (timeout_ms > 0) cJSON_AddNumberToObject(hook, "timeout_ms", timeout_ms);
+    else draft_lose(child, LOSS_NOTE, "finish", "brood kills it after 90 s; see its timeout_ms");
+    draft_set(child, "hooks.after_stop", hooks, "finish, with its arguments");
+}
+
 static void convert_daemon(struct draft *child, const char *run, bool is_s6)
 {
     struct import *import = child->import;
@@ -88,6 +135,7 @@ static void convert_daemon(struct draft *child, const char *run, bool is_s6)
     draft_set_number(child, "backoff.jitter", 0, "the delay is not random");
     draft_set_number(child, "shutdown_ms", -1, text_format(import, "%s never kills", format));
     if (is_s6) convert_s6_longrun(child, run);
+    convert_finish(child, is_s6);
     if (file_exists(import, child->path, "down")) draft_leave_out(child, "down");
 }
 
@@ -112,11 +160,13 @@ static void convert_oneshot(struct draft *child, const char *up)
     draft_set_text(child, "restart", "temporary", "its type is oneshot");
     if (timeout_ms > 0) draft_set_number(child, "time_limit_ms", timeout_ms, "timeout-up");
     draft_note_once(child, "type");
+    if (file_exists(child->import, child->path, "finish"))
+        draft_lose(child, LOSS_NOTE, "finish", "s6-rc does not run it for a oneshot");
     if (*read_script(child, "down") != '\0')
         draft_lose(child, LOSS_LOST, "down", "it is not run; make it a job of its own");
 }
 
-/* A file that the service's own script names is that script's business. */
+/* Reports the entries of the directory, except unknown ones that the service's script mentions. */
 static void judge_entries(struct draft *child, const struct loss_rule *rules, const char *script)
 {
     const cJSON *paths = file_find(child->import, child->path, "*");

@@ -97,7 +97,7 @@ static cJSON *find_linked(struct import *import, const char *tree)
 
 cJSON *service_find_enabled(struct import *import, const char *tree)
 {
-    return find_bundled(import, tree)
-               ?: text_among(path_name(tree), "sv") ? find_linked(import, tree)
-                                                    : NULL;
+    cJSON *bundled = find_bundled(import, tree);
+    if (bundled != NULL) return bundled;
+    return text_among(path_name(tree), "sv") ? find_linked(import, tree) : NULL;
 }

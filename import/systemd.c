@@ -30,7 +30,6 @@ static const struct loss_rule rules[] = {
     {"PassEnvironment", LOSS_LOST, "nothing is inherited; pass each with --env NAME=VALUE"},
     {"IOScheduling* CPUScheduling* CPUAffinity", LOSS_LOST,
      "put ionice, chrt or taskset in front of the command"},
-    {"RuntimeMaxSec", LOSS_LOST, "put timeout(1) in front of the command"},
     {"RequiresMountsFor WantsMountsFor", LOSS_LOST, no_mounts},
     {"ReloadPropagatedFrom PropagatesReloadTo", LOSS_LOST, unrelated},
     {"NotifyAccess", LOSS_NOTE, "brood hears every process of a child"},
@@ -294,8 +293,8 @@ static struct unit_value read_timeout(struct unit *unit, const char *keys, doubl
     return value;
 }
 
-/* Under systemd the main process may always name another one, but few do. A wider access is a sign
- * of a launcher that does. */
+/* systemd always accepts MAINPID= from the main process, but few programs send it. A wider
+ * NotifyAccess= suggests a launcher that does. */
 static void convert_notify_access(struct unit *unit)
 {
     struct unit_value access = unit_choice(unit, "NotifyAccess", "none main exec all");
@@ -304,14 +303,29 @@ static void convert_notify_access(struct unit *unit)
         draft_set_true(unit->child, "process.accept_main_pid", access.why);
 }
 
-/* Call it once the restart policy is known. */
-static void convert_time_limit(struct unit *unit, struct unit_value timeout)
+/* Only a job has a time limit, so call this after the restart policy and the triggers are known. */
+static void convert_time_limit(struct unit *unit, const char *key, struct unit_value limit)
 {
     struct draft *child = unit->child;
-    if (!isfinite(timeout.number)) return;
-    if (json_is(child->spec, "restart", "temporary"))
-        draft_set_number(child, "time_limit_ms", timeout.number, timeout.why);
-    else draft_lose(child, LOSS_LOST, "TimeoutStartSec", "put timeout(1) in front of the command");
+    if (!isfinite(limit.number)) return;
+    bool becomes_permanent = !child->is_job && unit->import->options->permanent;
+    if (json_is(child->spec, "restart", "temporary") && !becomes_permanent)
+        draft_set_number(child, "time_limit_ms", limit.number, limit.why);
+    else
+        draft_lose(child, LOSS_LOST, key,
+                   "only a job has a time limit; put timeout(1) in front of the command");
+}
+
+static void convert_time_limits(struct unit *unit, struct unit_value type, struct unit_value start)
+{
+    struct unit_value runtime = unit_number(unit, "RuntimeMaxSec", unit_ms, INFINITY);
+    if (!text_among(type.text, "oneshot")) {
+        convert_time_limit(unit, "RuntimeMaxSec", runtime);
+        return;
+    }
+    convert_time_limit(unit, "TimeoutStartSec", start);
+    if (isfinite(runtime.number))
+        draft_lose(unit->child, LOSS_NOTE, "RuntimeMaxSec", "systemd ignores it for a oneshot");
 }
 
 static void convert_start(struct unit *unit, struct unit_value type, struct unit_value timeout)
@@ -427,6 +441,8 @@ static void convert_restart(struct unit *unit)
     }
     convert_successes(unit, restarts, always);
     struct unit_value delay = unit_number(unit, "RestartSec", unit_ms, 100);
+    if (restarts && isinf(delay.number))
+        draft_lose(child, LOSS_LOST, "RestartSec", "brood does not wait for ever; set restart");
     if (delay.text != NULL || (restarts && unit->import->options->defaults))
         draft_set_delay(child, delay.number, delay.why);
     convert_start_limit(unit, restarts, delay.number);
@@ -560,7 +576,7 @@ void unit_convert(struct unit *unit)
     convert_start(unit, type, start);
     convert_restart(unit);
     unit_convert_triggers(unit);
-    if (text_among(type.text, "oneshot")) convert_time_limit(unit, start);
+    convert_time_limits(unit, type, start);
     convert_stop(unit, stop);
     judge_streams(unit);
     convert_order(unit);

@@ -5,6 +5,7 @@
 
 #define BOOT_KEYS "OnActiveSec OnBootSec OnStartupSec"
 #define INTERVAL_KEYS "OnUnitActiveSec OnUnitInactiveSec"
+#define SWITCH_KEYS "WakeSystem OnClockChange OnTimezoneChange RefuseManual*" /* off by default */
 #define CATCH_UP_MS (366 * 86400000.0) /* the longest that brood allows; systemd has no limit */
 
 /* For the lines of a timer that nothing below reads. */
@@ -141,10 +142,11 @@ static void add_timer(struct timing *timing, struct unit *timer)
     if (unit_number(timer, "RandomizedDelaySec", unit_ms, 0).number > 0)
         draft_lose(child, LOSS_LOST, "RandomizedDelaySec",
                    "it starts at the due time; to spread load, choose another time");
-    for (const struct unit_line *line = timer->first; line != NULL; line = line->next)
-        if (!line->used && !text_among(line->section, "[Install]") &&
-            unit_boolean(line->value) != 0)
+    for (const struct unit_line *line = timer->first; line != NULL; line = line->next) {
+        bool is_off = text_among(line->key, SWITCH_KEYS) && unit_boolean(line->value) == 0;
+        if (!line->used && !is_off && !text_among(line->section, "[Install]"))
             draft_lose_by_rule(child, rules, line->key);
+    }
 }
 
 static void convert_calendar(const struct timing *timing)
@@ -223,6 +225,8 @@ void unit_convert_triggers(struct unit *service)
     struct draft *child = service->child;
     const char *template = text_format(import, "%s@.service", service->prefix);
     bool is_daemon = json_is(child->spec, "restart", "permanent");
+    /* Such as cups.service, whose path unit only starts it on demand as well. */
+    bool starts_at_boot = !child->is_job && unit_list(service, "WantedBy") != NULL;
     struct timing timing = {.service = service};
     cJSON *timers = list_new(import);
     for (const cJSON *path = find_triggers(service)->child; path != NULL; path = path->next) {
@@ -237,6 +241,9 @@ void unit_convert_triggers(struct unit *service)
         } else if (is_daemon) {
             draft_lose(child, LOSS_LOST, name,
                        "Restart= keeps it running, so brood starts it when it is applied");
+        } else if (g_str_has_suffix(name, ".path") && starts_at_boot) {
+            draft_lose(child, LOSS_LOST, name,
+                       "brood watches no paths, and starts the daemon when it is applied");
         } else if (g_str_has_suffix(name, ".path")) {
             draft_lose(child, LOSS_LOST, name,
                        "brood watches no paths; give the job a schedule, or let the path unit call "
