@@ -78,6 +78,16 @@ START_TEST(what_is_stuck_is_trouble_though_it_never_ran)
 }
 END_TEST
 
+START_TEST(a_pause_after_a_success_is_no_trouble)
+{
+    expect("", "{}", "[]", "[{'spec':{'name':'a','backoff':{'min_ms':60000}},'state':'backoff'}]");
+    g_autofree char *text = judged("{}", "[]",
+                                   "[{'spec':{'name':'a','backoff':{'min_ms':60000}},"
+                                   "'state':'backoff','failure':'exit','reason':'exit code 1'}]");
+    ck_assert_ptr_nonnull(strstr(text, "child a: backoff"));
+}
+END_TEST
+
 START_TEST(what_was_ordered_is_a_note)
 {
     g_autofree char *text =
@@ -221,6 +231,7 @@ Suite *status_suite(void)
     TCase *tests = tcase_create("status");
     tcase_add_test(tests, what_has_just_begun_is_no_trouble);
     tcase_add_test(tests, what_is_stuck_is_trouble_though_it_never_ran);
+    tcase_add_test(tests, a_pause_after_a_success_is_no_trouble);
     tcase_add_test(tests, what_was_ordered_is_a_note);
     tcase_add_test(tests, a_job_that_has_failed_is_a_note);
     tcase_add_test(tests, an_alarm_is_reported_once);
