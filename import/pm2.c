@@ -16,8 +16,9 @@ static const struct loss_rule rules[] = {
     {"max_memory_restart", LOSS_LOST,
      "pm2 looks every 30 s and restarts; limits.memory_bytes kills at once, so set it higher"},
     {"watch", LOSS_LOST, "brood watches no files; run brood restart after a change"},
-    {"out* err* log* merge_logs combine_logs disable_logs time", LOSS_NOTE,
-     "brood keeps the output itself; read it with brood logs"},
+    {"out output out_file out_log err error err_file error_file err_log error_log log log_file "
+     "log_type log_date_format merge_logs combine_logs disable_logs time",
+     LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
     LOSS_RULE_UNKNOWN,
 };
 
@@ -294,9 +295,12 @@ static void read_app(struct import *import, cJSON *app)
         if (count > 1) judge_cluster(child, app);
         if (requested <= 0)
             draft_lose(child, LOSS_NOTE, "instances", "counted by this machine's processors");
-        for (const cJSON *item = app->child; item != NULL; item = item->next)
+        for (const cJSON *item = app->child; item != NULL; item = item->next) {
+            if (text_among(item->string, "autostart autorestart treekill") && !cJSON_IsBool(item))
+                draft_lose(child, LOSS_LOST, item->string, "write true or false, without quotes");
             if (!cJSON_IsFalse(item) || !loss_rules_know(rules, item->string))
                 draft_lose_by_rule(child, rules, item->string);
+        }
     }
 }
 

@@ -214,6 +214,9 @@ static void make_job(struct draft *child)
     child->is_job = true;
     if (!json_is(child->spec, "restart", "transient")) return;
     draft_set_text(child, "restart", "temporary", "a trigger starts it");
+    if (json_number(json_member(child->spec, "backoff"), "min_ms") > LIMIT_RESTART_WAIT_MS)
+        draft_lose(child, LOSS_LOST, "RestartSec", "a job is retried after %d s at the latest",
+                   LIMIT_RESTART_WAIT_MS / 1000);
     if (json_member(child->spec, "retries") != NULL) return;
     draft_set_number(child, "retries", 4, "Restart=, within systemd's default of 5 starts");
     draft_lose(child, LOSS_NOTE, "Restart", "a run that fails is retried 4 times; see retries");
