@@ -121,6 +121,19 @@ START_TEST(retries_are_bounded_and_belong_to_one_run)
 }
 END_TEST
 
+START_TEST(a_retry_waits_for_the_minimum_delay)
+{
+    Brood__Command *command = run_job("a", 1);
+    Brood__Backoff *backoff = command->put_child->spec->backoff = g_new(Brood__Backoff, 1);
+    brood__backoff__init(backoff);
+    MESSAGE_SET(backoff, min_ms, 120000);
+    DO(command);
+    begin_attempt();
+    END(FAILED);
+    ck_assert_uint_eq(job()->rare->not_before_ms - state_at_ms(state), 120000);
+}
+END_TEST
+
 START_TEST(a_lost_attempt_is_retried_but_a_stopped_one_is_not)
 {
     DO(run_job("a", 5));
@@ -226,6 +239,7 @@ Suite *suite_runs(void)
     tcase_add_test(tests, a_second_run_is_refused_and_changes_nothing);
     tcase_add_test(tests, a_failure_is_kept_until_a_success_or_a_dismissal);
     tcase_add_test(tests, retries_are_bounded_and_belong_to_one_run);
+    tcase_add_test(tests, a_retry_waits_for_the_minimum_delay);
     tcase_add_test(tests, a_lost_attempt_is_retried_but_a_stopped_one_is_not);
     tcase_add_test(tests, a_restart_is_another_run);
     tcase_add_loop_test(tests, a_newer_migration_waits_and_an_unchanged_one_is_not_repeated, 0, 2);

@@ -434,6 +434,27 @@ def a_launcher_hands_over_with_mainpid_but_not_to_a_foreign_process(cluster):
 
 
 @scenario(servers=1, agents=1)
+def a_launcher_hands_over_with_mainpid_while_the_agent_does_not_respond(cluster):
+    box = Child(cluster, "box").put(
+        command=sh(f'echo $$ >launcher; {gate("go")}; exec "$0" "$@"')
+        + [sys.executable, "-c", LAUNCHER],
+        process={"accept_main_pid": True},
+        ready={"type": "notify"},
+        restart="temporary",
+    )
+    box.notes("go")
+    launcher = int((box.home / "launcher").read_text())
+    agent = cluster.kill("agent-n1", signal.SIGSTOP)
+    try:
+        box.allow("go")
+        wait_until("the launcher has ended", lambda: not process_alive(launcher), 10 * cluster.slow)
+    finally:
+        os.kill(agent, signal.SIGCONT)
+    box.becomes("running")
+    expect_equal(box["pid"], int((box.home / "pid").read_text()), "its pid")
+
+
+@scenario(servers=1, agents=1)
 def a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_kill(cluster):
     if not works("unshare", "-m" if os.geteuid() == 0 else "-rm"):
         return

@@ -63,6 +63,7 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
         "exit code 3" in done.stderr and "was killed" in done.stderr,
         f"the reasons are missing: {done.stderr}",
     )
+    expect("only seen to stay alive" in done.stderr, f"it claims too much: {done.stderr}")
     expect_equal(
         sorted(line.split("-")[0] for line in marks.read_text().splitlines()),
         ["broken", "good.check"],
@@ -81,6 +82,11 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
         "not checked: good: the cluster has" in cluster.run("import", "--check", good).stderr,
         "a second one was started",
     )
+
+    unit = write_unit(cluster, "transient", "Restart=on-failure\nExecStart=/bin/sleep 1000")
+    done = cluster.run("apply", "-f", "-", "--wait", stdin=cluster.run("import", unit).stdout)
+    expect_equal(done.returncode, 0, done.stderr)
+    expect("jobs still running" not in done.stdout, f"a daemon is called a job: {done.stdout}")
 
     # supervisord would run this job four times; `run` must be found in its directory.
     folder = pathlib.Path(cluster.directory, "more")
