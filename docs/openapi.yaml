@@ -2336,6 +2336,48 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/nodes/{name}/cordon:
+    post:
+      operationId: cordonNode
+      tags: ["nodes"]
+      summary: "Place no new children on a node; what runs there keeps running"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The node"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/nodes/{name}/uncordon:
+    post:
+      operationId: uncordonNode
+      tags: ["nodes"]
+      summary: "Make a cordoned node, or one that was set aside, eligible again"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The node"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/drain:
     post:
       operationId: drainNode
@@ -3214,7 +3256,7 @@ components:
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         placement: {"type": "object", "properties": {"same_node_as": {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}, "require": {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "bind_to_data": {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/data.md). null: true if it has a `state` directory"}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
         partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
-        retain_ms: {"type": "integer", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. Not allowed in a manifest"}
+        retain_ms: {"type": "integer", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. An apply stores null instead, because the next apply would run an expired job again"}
         time_limit_ms: {"type": "integer", "nullable": true, "description": "Of a temporary child: an attempt that takes longer is stopped, and has failed"}
         retries: {"type": "integer", "description": "Further starts after consecutive failures, at most 100; then the child has failed. null: 0 for a temporary child, and no limit for others", "nullable": true}
         keep_runs: {"type": "integer", "description": "How many ended runs are remembered, 1 to 1000", "default": 10}
@@ -3551,8 +3593,8 @@ components:
       type: object
       properties:
         id: {"type": "integer"}
-        raft: {"type": "string"}
-        http: {"type": "string"}
+        raft: {"type": "string", "nullable": true, "description": "null in the response to a removal that is already complete"}
+        http: {"type": "string", "nullable": true, "description": "null whenever `raft` is"}
         role: {"type": "string", "enum": ["voter", "standby", "spare"]}
         reachable: {"type": "boolean", "nullable": true}
     Rule:

@@ -140,6 +140,8 @@ const struct route routes[] = {
           .handle = nodes_get, .interest = node_interest),
     ROUTE(PATCH, NODE, ADMIN, ALL, .where = ON_LEADER, .handle = nodes_patch),
     ROUTE(DELETE, NODE, ADMIN, ALL, .where = ON_LEADER, .handle = nodes_delete),
+    ROUTE(POST, NODE "/cordon", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_cordon),
+    ROUTE(POST, NODE "/uncordon", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_uncordon),
     ROUTE(POST, NODE "/drain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_drain),
     ROUTE(POST, NODE "/undrain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_undrain),
     ROUTE(POST, NODE "/revoke", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_revoke,

@@ -315,11 +315,8 @@ const struct command nodes_set_command = {
 static int set_eligible(const struct invocation *call, bool eligible)
 {
     const char *name = call->arguments[0];
-    g_autofree char *path = api_path("/v1/nodes/", name, "");
-    struct api_request request = {.method = "PATCH",
-                                  .path = path,
-                                  .body =
-                                      eligible ? "{\"eligible\":true}" : "{\"eligible\":false}"};
+    g_autofree char *path = api_path("/v1/nodes/", name, eligible ? "/uncordon" : "/cordon");
+    struct api_request request = {.method = "POST", .path = path};
     g_auto(api_response) response = {0};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);

@@ -40,8 +40,8 @@ route_handler deployments_list, deployments_get, deployments_pause, deployments_
     deployments_abort, deployments_rollback, deployments_promote, deployments_restore;
 route_interest deployments_interest, deployment_interest;
 /* nodes.c */
-route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_drain, nodes_undrain,
-    nodes_confirm_dead, nodes_rebalance;
+route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_cordon, nodes_uncordon,
+    nodes_drain, nodes_undrain, nodes_confirm_dead, nodes_rebalance;
 route_interest nodes_interest, node_interest;
 /* cluster.c */
 route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,

@@ -1,4 +1,4 @@
-/* nodes.c — nodes: list, read, label, drain, confirm dead, rebalance. */
+/* nodes.c — nodes: list, read, label, cordon, drain, confirm dead, rebalance. */
 #include "base/clock.h"
 #include "base/message.h"
 #include "controlplane/decide/rebalance.h"
@@ -125,6 +125,26 @@ void nodes_delete(struct request *request)
     Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
     command.kind = BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
     if (request_check_empty(request)) change(request, &command);
+}
+
+static void set_eligible(struct request *request, bool eligible)
+{
+    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
+    Brood__NodePatch patch = BROOD__NODE_PATCH__INIT;
+    MESSAGE_SET(&patch, eligible, eligible);
+    command.kind = BROOD__NODE_CHANGE__KIND__PATCH;
+    command.patch = &patch;
+    if (request_check_empty(request)) change(request, &command);
+}
+
+void nodes_cordon(struct request *request)
+{
+    set_eligible(request, false);
+}
+
+void nodes_uncordon(struct request *request)
+{
+    set_eligible(request, true);
 }
 
 void nodes_drain(struct request *request)

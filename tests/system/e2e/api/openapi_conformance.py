@@ -354,6 +354,8 @@ def nodes(api):
     for name, status in (
         ("updateNode", 200),
         ("rebalance", 202),
+        ("cordonNode", 200),
+        ("uncordonNode", 200),
         ("drainNode", 200),
         ("undrainNode", 200),
     ):

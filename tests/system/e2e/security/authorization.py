@@ -40,7 +40,8 @@ ALLOWED = {
         POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
         POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
         POST children/{name}/dismiss""",
-    "operate admin": "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
+    "operate admin": "POST nodes/{name}/cordon, POST nodes/{name}/uncordon, "
+    "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
