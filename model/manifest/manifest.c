@@ -259,6 +259,9 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
                                     "a job with a schedule runs once in the cluster");
+    /* Only its record keeps the next apply from running a finished job again. */
+    spec->has_retain_ms = false;
+    spec->retain_ms = 0;
     spec_canonicalise(spec);
     g_free(spec->service);
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;

@@ -160,10 +160,6 @@ static bool read_entry(struct reading *reading, size_t position)
     struct json_path start = json_path_start("/children");
     struct json_path entry = json_path_index(&start, position),
                      path = json_path_key(&entry, "after");
-    if (reading->entries[position].spec->has_retain_ms)
-        return json_path_refuse_key(&entry, "retain_ms", reading->fault,
-                                    "a child of a manifest cannot expire, because the next apply "
-                                    "would run it again");
     const cJSON *after = json_member(reading->entries[position].object, "after");
     if (after != NULL && !cJSON_IsNull(after) && !cJSON_IsObject(after)) {
         return json_path_refuse(
