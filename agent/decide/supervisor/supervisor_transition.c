@@ -179,7 +179,11 @@ void supervisor_await_ready(struct supervisor *supervisor, struct child *child)
 {
     bool checked = child_checks_readiness(child) || child->status->runner != NULL;
     if (child->state != CHILD_STARTING || !child->executed) return;
-    if (await_runner(supervisor, child)) return;
+    if (await_runner(supervisor, child)) {
+        if (child->status->runner->main_pid > 0)
+            supervisor_set_deadline(supervisor, child, child_time_limit_end_ms(child));
+        return;
+    }
     uint64_t since_ms = checked ? child->passed_ms : child->started_ms;
     bool waits = checked && child->passed_ms == 0;
     uint64_t ready_ms = waits ? NO_DEADLINE : since_ms + child_stable_ms(child);

@@ -38,8 +38,34 @@ def runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
     answer = cluster.request("PUT", "/v1/children/job?wait=completed", fails)
     expect(answer.status == 409 and "run 1 of 'job' failed" in answer.text, f"waited for: {answer}")
     expiring = {"name": "job", "command": ["/bin/true"], "restart": "temporary", "retain_ms": 1}
-    problem = cluster.api("POST", "/v1/apply", {"children": [expiring]}, status=400)
-    expect_equal(problem["field"], "/children/0/retain_ms", "the field that a manifest cannot have")
+    cluster.api("POST", "/v1/apply", {"children": [expiring]})
+    expect_equal(cluster.child("job")["spec"]["retain_ms"], None, "retain_ms after an apply")
+
+
+@scenario(servers=1, agents=1)
+def a_time_limit_holds_while_a_runner_waits_for_readiness(cluster):
+    job = {
+        "name": "job",
+        "restart": "temporary",
+        "command": ["/bin/sleep", "1000"],
+        "process": {"expand_variables": True},
+        "ready": {"type": "notify", "timeout_ms": 1000000},
+        "time_limit_ms": 200,
+    }
+    response = cluster.request("PUT", "/v1/children/job?wait=completed", job)
+    expect(response.status == 409 and "time limit" in response.text, f"waited for: {response}")
+
+
+@scenario(servers=1, agents=2)
+def the_output_of_a_run_is_read_from_the_node_where_it_ran(cluster):
+    for node, other in (("n1", "n2"), ("n2", "n1")):
+        cluster.run("uncordon", node)
+        cluster.run("cordon", other)
+        cluster.run("run", "job", "--attach", "--", "/bin/echo", node)
+    expect_equal([run["node"] for run in runs_of(cluster, "job")], ["n2", "n1"], "their nodes")
+    for number in (1, 2):
+        done = cluster.run("logs", "job", "--run", str(number))
+        expect_equal(done.stdout, f"n{number}\n", f"output of run {number}")
 
 
 @scenario(servers=1, agents=1)
