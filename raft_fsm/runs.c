@@ -319,8 +319,10 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
         end_with_child(state, next, run);
     } else if (is_replaced) {
         end_run(state, next, run, RUN(STOPPED), old->reason);
+    } else if (is_job && old->prefetch != NULL && !run->has_due_at) {
+        end_run(state, next, run, RUN(STOPPED), REASON_UPDATED); /* see run_follow_new_program */
     } else {
-        run->state = RUN(PENDING); /* a transient child is placed again */
+        run->state = RUN(PENDING); /* it is transient or has not started, and is placed again */
         return;
     }
     bool has_successor =

@@ -70,7 +70,7 @@ static int run_dismiss(const struct invocation *call)
     if (!api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response))
         return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
-    else printf("%s: no failure is open\n", call->arguments[0]);
+    else printf("%s: dismissed\n", call->arguments[0]);
     return EXIT_DONE;
 }
 

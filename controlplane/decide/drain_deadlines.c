@@ -1,5 +1,6 @@
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/commands.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/services/waiting_moves.h"
 
 struct tick {
@@ -10,14 +11,17 @@ struct tick {
     /* Of the previous replica. Its peers follow it, and mostly have the same. */
     const struct spec *spec;
     uint64_t until_ms;
-    bool is_due;
+    bool is_job, is_due;
 };
 
 static bool visit_waiting(const struct child_record *child, void *data)
 {
     struct tick *tick = data;
     const struct node_record *node = state_node(tick->state, child->node);
-    if (child->spec != tick->spec || node->drain_until_ms != tick->until_ms) {
+    bool is_job = child_is_left_to_finish(child);
+    if (child->spec != tick->spec || is_job != tick->is_job ||
+        node->drain_until_ms != tick->until_ms) {
+        tick->is_job = is_job;
         tick->spec = child->spec;
         tick->until_ms = node->drain_until_ms;
         tick->is_due = drain_due_ms(node, child) <= tick->at_ms;

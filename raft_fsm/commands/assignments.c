@@ -308,9 +308,9 @@ static void release_removed(struct state *state, const struct child_record *chil
 static void release_drained(struct state *state, const struct child_record *child,
                             struct child_record *next, const Brood__ChildStatus *status)
 {
-    if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED &&
-        child->assigned_generation == child->generation) {
-        release_by_status(state, next, status, 0, &(struct consequence){0});
+    if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED) {
+        if (child->assigned_generation != child->generation) release_to_place(state, child, next);
+        else release_by_status(state, next, status, 0, &(struct consequence){0});
         return;
     }
     next->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;

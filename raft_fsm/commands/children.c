@@ -50,7 +50,7 @@ void child_settle(const struct state *state, struct child_record *next)
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
     } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
-        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", and waits until it has finished");
+        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but it is left to finish");
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
         g_autofree char *reason = move_wait_reason(state, next);
         shared_string_set(&next->reason, reason);

@@ -5,9 +5,10 @@
 #include "model/limits.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/runs.h"
 #include <string.h>
 
-enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_GONE, UNTIL_HEARD };
+enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_RUN_ENDS, UNTIL_GONE, UNTIL_HEARD };
 
 /* What `after` says of a change. */
 struct order_decision {
@@ -36,6 +37,7 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
 {
     static const char *const texts[] = {[UNTIL_READY] = "is ready",
                                         [UNTIL_COMPLETED] = "has completed",
+                                        [UNTIL_RUN_ENDS] = "has ended its present run",
                                         [UNTIL_GONE] = "is gone",
                                         [UNTIL_HEARD] = "is heard again or lost"};
     if (pacer->reason != NULL) return PACER_WAIT;
@@ -332,6 +334,18 @@ static enum pacer_decision may_delete(struct pacer *pacer, const struct step *st
                         deployment->gradual ? deployment->head->update->max_parallel : 1);
 }
 
+/* A job gets its new program only when its present run has ended. Once stored, that program would
+ * run even if the rollout had failed in the meantime. */
+static bool waits_for_run(const struct step *step, const struct child_record *child)
+{
+    if (!step->change->deployment->gradual || step->action != STEP_ACTION(UPDATE) ||
+        !change_is_job(step->change) || child == NULL || !child_is_left_to_finish(child))
+        return false;
+    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
+    message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
+    return spec_needs_restart(now, target);
+}
+
 static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child)
 {
@@ -343,6 +357,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     const struct order_decision *order = order_of(pacer, step->change);
     if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
     if (order->decision != PACER_GO) return order->decision;
+    if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
     if (awaits_promotion(pacer, step)) {
         pacer->needs_promotion = true;
         return PACER_WAIT;

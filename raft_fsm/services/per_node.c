@@ -1,7 +1,6 @@
 /* per_node.c — keeps one replica of each per-node service on every node that matches it. */
 #include "base/message.h"
 #include "raft_fsm/deployments/rollout.h"
-#include "raft_fsm/runs.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
@@ -100,8 +99,6 @@ static void review(struct state *state, const struct service_record *service, co
     const struct child_record *child = state_child(state, name);
     bool exists = child != NULL && !child->removing;
     if (exists && g_strcmp0(child->rare->pinned_node, node_name) != 0) return; /* it is taken */
-    if (exists && child->node != NULL && node->draining && spec_is_job(child_assigned_spec(child)))
-        return; /* the drain decides when it is stopped */
     const struct change *change = state_change(state, service->name);
     const struct step *step = state_step(state, name);
     bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);

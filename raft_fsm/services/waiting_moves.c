@@ -14,7 +14,7 @@
 struct waiting_moves {
     GTree *all;           /* name → record */
     GHashTable *by_peers; /* service or group → a tree like `all`; its order is never used */
-    GTree *touched;       /* keys of by_peers, copied; empty between two commands */
+    GTree *touched;       /* keys of by_peers or of `all`, copied; empty between two commands */
 };
 
 struct waiting_moves *waiting_moves_new(void)
@@ -94,7 +94,12 @@ void waiting_moves_note_child(struct waiting_moves *moves, const struct child_re
                               const struct child_record *next)
 {
     if (g_tree_nnodes(moves->all) == 0) return;
-    if (old != NULL && next != NULL && is_same_to_peers(old, next)) return;
+    if (old != NULL && next != NULL) {
+        if (next->rare->move_waits && child_is_left_to_finish(old) &&
+            !child_is_left_to_finish(next))
+            g_tree_insert(moves->touched, g_strdup(next->name), NULL);
+        if (is_same_to_peers(old, next)) return;
+    }
     touch_peers(moves, old);
     touch_peers(moves, next);
 }
@@ -116,6 +121,8 @@ GPtrArray *waiting_moves_take_touched(struct waiting_moves *moves)
     for (GTreeNode *at = g_tree_node_first(moves->touched); at != NULL; at = g_tree_node_next(at)) {
         GTree *waiting = g_hash_table_lookup(moves->by_peers, g_tree_node_key(at));
         if (waiting != NULL) g_tree_foreach(waiting, add_to_tree, found);
+        struct child_record *job = g_tree_lookup(moves->all, g_tree_node_key(at));
+        if (job != NULL) g_tree_insert(found, job->name, job);
     }
     g_tree_remove_all(moves->touched);
     GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);

@@ -9,10 +9,9 @@
 /* In the order of names, until `visit` returns false. Cost: O(waiting moves). */
 void state_each_waiting_move(const struct state *state, child_visitor visit, void *data);
 
-/* When a replica has to begin leaving the node, regardless of its budget, to have
- * its full time for a hand-off and a stop before the deadline of the node's drain; or when a job
- * has to be stopped. In milliseconds since 1970; UINT64_MAX if there is no deadline. Unpacks the
- * spec. */
+/* When a replica has to begin leaving the node, regardless of its budget, to have its full time for
+ * a hand-off and a stop before the deadline of the node's drain; or when a job has to be stopped.
+ * In milliseconds since 1970; UINT64_MAX if there is no deadline. Unpacks the spec. */
 uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child);
 
 /* ---- for raft_fsm/ only */

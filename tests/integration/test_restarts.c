@@ -1,5 +1,6 @@
 /* What docs/restarts.md says, with the state machine, the reconciler and the agents' supervisors.
  */
+#include "base/message.h"
 #include "tests/integration/cores_rig.h"
 #include "tests/integration/test_supervision.h"
 #include <signal.h>
@@ -64,10 +65,12 @@ static void bring_about(enum end end)
     case END_SIGNAL: rig_end(rig, "x", -1, SIGTERM); break;
     case END_STOP: ask("x", KIND(STOP)); break;
     case END_NODE_LOST: rig_lose(rig, node); break;
-    case END_DRAIN:
-        ck_assert_int_eq(rig_do(rig, node_change(node, BROOD__NODE_CHANGE__KIND__DRAIN)),
-                         FAULT_NONE);
+    case END_DRAIN: {
+        Brood__Command *drain = node_change(node, BROOD__NODE_CHANGE__KIND__DRAIN);
+        MESSAGE_SET(drain->node_change, force, true); /* otherwise a job is left to finish */
+        ck_assert_int_eq(rig_do(rig, drain), FAULT_NONE);
         break;
+    }
     default: ck_abort();
     }
 }

@@ -51,6 +51,14 @@ static void end_attempt(Brood__ChildState how)
     DO(command);
 }
 
+/* Without a rollout, and without a request for a run. */
+static Brood__Command *put_job(const char *program)
+{
+    Brood__Command *command = run_job(program, 0);
+    command->put_child->begins_run = false;
+    return command;
+}
+
 static Brood__Command *migration(int number)
 {
     return apply_manifest("{'supervisor':'db','update':{},'children':["
@@ -176,7 +184,34 @@ START_TEST(a_newer_migration_waits_and_an_unchanged_one_is_not_repeated)
     EXPECT("succeeded: 3/done");
     DO(migration(3));
     EXPECT_RUNS(_i == 0 ? "1/succeeded 2/succeeded" : "1/failed 2/succeeded");
-    ck_assert_uint_eq(child_run(job(), 2)->generation, 3);
+    ck_assert_uint_eq(child_run(job(), 2)->generation, 2);
+}
+END_TEST
+
+START_TEST(a_waiting_migration_does_not_run_after_its_rollout_has_ended)
+{
+    DO(migration(1));
+    begin_attempt();
+    DO(migration(2));
+    DO(deployment_request(current, _i == 0 ? REQUEST(ABORT) : REQUEST(ROLLBACK)));
+    END(COMPLETED);
+    EXPECT_RUNS("1/succeeded");
+    DO(migration(2));
+    EXPECT_RUNS("1/succeeded 2/pending");
+}
+END_TEST
+
+START_TEST(a_new_spec_waits_and_gets_a_run_of_its_own)
+{
+    DO(run_job("a", 0));
+    DO(assign(state, "job", "n1"));
+    DO(put_job("b"));
+    ck_assert(!job()->want_down);
+    Brood__Command *end = report(
+        state, "job", _i == 0 ? BROOD__CHILD_STATE__COMPLETED : BROOD__CHILD_STATE__STOPPED, true);
+    end->report->report->children[0]->incarnation = _i == 0; /* 0: it has never started */
+    DO(end);
+    EXPECT_RUNS(_i == 0 ? "1/succeeded 2/pending" : "1/stopped 2/pending");
 }
 END_TEST
 
@@ -231,6 +266,58 @@ START_TEST(a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain)
 }
 END_TEST
 
+START_TEST(a_job_that_completes_as_a_drain_stops_it_has_not_failed)
+{
+    DO(run_job("a", 0));
+    begin_attempt();
+    if (_i == 1) DO(put_job("b"));
+    DO(drain(true));
+    END(COMPLETED);
+    EXPECT_RUNS(_i == 0 ? "1/succeeded" : "1/succeeded 2/pending");
+}
+END_TEST
+
+START_TEST(a_drain_stops_waiting_for_a_child_that_is_no_longer_a_job)
+{
+    DO(run_job("a", 0));
+    begin_attempt();
+    DO(drain(false));
+    Brood__Command *command = put_job("a");
+    command->put_child->spec->restart = BROOD__RESTART_POLICY__TRANSIENT;
+    DO(command);
+    ck_assert(job()->want_down);
+}
+END_TEST
+
+START_TEST(a_drain_waits_for_a_job_whose_target_has_left)
+{
+    DO(apply_manifest("{'children':[{'name':'db','command':['1']},{'name':'job','command':['1'],"
+                      "'restart':'temporary','placement':{'same_node_as':'db'}}]}"));
+    bring_up("db");
+    begin_attempt();
+    DO(drain(false));
+    DO(report(state, "db", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert(!job()->want_down && job()->rare->move_waits);
+    if (_i == 1) DO(drain(true));
+    if (_i == 0) END(COMPLETED);
+    else END(STOPPED);
+    EXPECT_RUNS(_i == 0 ? "1/succeeded" : "1/failed");
+}
+END_TEST
+
+START_TEST(a_drain_waits_for_each_replica_of_a_service_of_jobs)
+{
+    DO(apply_manifest(
+        "{'children':[{'name':'batch','command':['1'],'restart':'temporary','count':2}]}"));
+    bring_up("batch-0");
+    bring_up("batch-1");
+    DO(drain(false));
+    complete("batch-0");
+    ck_assert(state_child(state, "batch-0")->state == BROOD__CHILD_STATE__COMPLETED);
+    ck_assert(!state_child(state, "batch-1")->want_down);
+}
+END_TEST
+
 Suite *suite_runs(void)
 {
     Suite *suite = suite_create("runs");
@@ -247,6 +334,12 @@ Suite *suite_runs(void)
     tcase_add_loop_test(tests, a_stopped_job_never_counts_as_done, 0, 2);
     tcase_add_test(tests, a_drain_waits_for_a_job);
     tcase_add_test(tests, a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain);
+    tcase_add_loop_test(tests, a_waiting_migration_does_not_run_after_its_rollout_has_ended, 0, 2);
+    tcase_add_loop_test(tests, a_new_spec_waits_and_gets_a_run_of_its_own, 0, 2);
+    tcase_add_loop_test(tests, a_job_that_completes_as_a_drain_stops_it_has_not_failed, 0, 2);
+    tcase_add_test(tests, a_drain_stops_waiting_for_a_child_that_is_no_longer_a_job);
+    tcase_add_loop_test(tests, a_drain_waits_for_a_job_whose_target_has_left, 0, 2);
+    tcase_add_test(tests, a_drain_waits_for_each_replica_of_a_service_of_jobs);
     suite_add_tcase(suite, tests);
     return suite;
 }
