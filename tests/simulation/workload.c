@@ -343,14 +343,17 @@ static char *draw_spec(const char *name)
     if (process_behaviour(name, 0, 0).ignores_sigterm) shutdown_ms = MAX(shutdown_ms, 0);
     const char *supervisor = supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name;
     g_autofree char *placement = draw_placement(name, supervisor);
+    const char *restart = restarts[name_hash / 3 % 5];
+    bool is_limited = strcmp(restart, "temporary") == 0 && name_hash / 307 % 2 == 0;
     return g_strdup_printf(
-        "{%s,\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT "\"],"
+        "{%s%s,\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT
+        "\"],"
         "\"restart\":\"%s\",\"shutdown_ms\":%d,\"partition\":\"%s\",\"retain_ms\":20000,"
         "\"channel\":%s,\"handoff_timeout_ms\":1000,"
         "\"restart_limit\":{\"max\":%u,\"within_ms\":30000}}",
-        placement, name, supervisor,
+        is_limited ? "\"retries\":2,\"time_limit_ms\":8000," : "", placement, name, supervisor,
         random_below(RANDOM_WORKLOAD, 12) == 0 ? "/no/such" : "/bin/work",
-        random_below(RANDOM_WORKLOAD, 3), restarts[name_hash / 3 % 5], shutdown_ms,
+        random_below(RANDOM_WORKLOAD, 3), restart, shutdown_ms,
         name_hash / 101 % 6 == 0    ? "hold"
         : process_may_overlap(name) ? "overlap"
                                     : "fence",
