@@ -544,6 +544,14 @@ static bool may_revoke(struct trial *trial, const char *id)
     return may_administer(trial, record->token->rules, record->token->n_rules);
 }
 
+static bool drains_or_cordons(const Brood__NodeChange *change)
+{
+    if (change->kind == BROOD__NODE_CHANGE__KIND__PATCH)
+        return change->patch != NULL && change->patch->n_labels == 0 && !change->patch->has_weight;
+    return change->kind == BROOD__NODE_CHANGE__KIND__DRAIN ||
+           change->kind == BROOD__NODE_CHANGE__KIND__UNDRAIN;
+}
+
 static bool user_may(struct trial *trial, const Brood__Command *command)
 {
     switch (command->kind_case) {
@@ -566,12 +574,8 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
                (command->put_member->leave || may_enter(trial, command->put_member->group));
     case BROOD__COMMAND__KIND_PUT_NAME: return may_register(trial, command->put_name->name);
     case BROOD__COMMAND__KIND_DELETE_NAME: return may_register(trial, command->delete_name->name);
-    case BROOD__COMMAND__KIND_NODE_CHANGE: {
-        Brood__NodeChange__Kind kind = command->node_change->kind;
-        bool drains =
-            kind == BROOD__NODE_CHANGE__KIND__DRAIN || kind == BROOD__NODE_CHANGE__KIND__UNDRAIN;
-        return may_all(trial, drains ? OPERATE : ADMIN);
-    }
+    case BROOD__COMMAND__KIND_NODE_CHANGE:
+        return may_all(trial, drains_or_cordons(command->node_change) ? OPERATE : ADMIN);
     case BROOD__COMMAND__KIND_REBALANCE: return may_all(trial, OPERATE);
     case BROOD__COMMAND__KIND_PUT_BLOB:
         return token_allows_anywhere(trial->token, DEPLOY) || may_all(trial, DEPLOY);
