@@ -30,7 +30,16 @@ static bool check_interval(const Brood__Schedule *schedule, const struct json_pa
     if (strcmp(schedule->time_zone, "UTC") != 0)
         return json_path_refuse_key(at, "time_zone", fault,
                                     "an interval does not depend on a time zone");
-    return check_range(schedule->every_ms, PERIOD_MIN_MS, PERIOD_MAX_MS, "every_ms", at, fault);
+    return true;
+}
+
+static bool check_periods(const Brood__Schedule *schedule, const struct json_path *at,
+                          struct fault *fault)
+{
+    return (!schedule->has_every_ms ||
+            check_range(schedule->every_ms, PERIOD_MIN_MS, PERIOD_MAX_MS, "every_ms", at, fault)) &&
+           check_range(schedule->missed_deadline_ms, PERIOD_MIN_MS, PERIOD_MAX_MS,
+                       "missed_deadline_ms", at, fault);
 }
 
 bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
@@ -38,6 +47,7 @@ bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, st
     const Brood__Schedule *schedule = spec->schedule;
     struct json_path path = json_path_key(at, "schedule");
     if (schedule == NULL) return true;
+    if (!check_periods(schedule, &path, fault)) return false;
     if (spec->has_restart && spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
         return json_path_refuse_key(at, "restart", fault,
                                     "a job with a schedule is 'temporary'; use 'retries' to repeat "
@@ -47,8 +57,6 @@ bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, st
                                     "a job with a schedule stays until it is removed");
     if ((schedule->cron != NULL) == (schedule->has_every_ms != 0))
         return json_path_refuse(&path, fault, "a schedule needs either 'cron' or 'every_ms'");
-    return (schedule->cron != NULL ? check_cron(schedule, &path, fault)
-                                   : check_interval(schedule, &path, fault)) &&
-           check_range(schedule->missed_deadline_ms, PERIOD_MIN_MS, PERIOD_MAX_MS,
-                       "missed_deadline_ms", &path, fault);
+    return schedule->cron != NULL ? check_cron(schedule, &path, fault)
+                                  : check_interval(schedule, &path, fault);
 }
