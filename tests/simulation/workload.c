@@ -344,7 +344,9 @@ static char *draw_spec(const char *name)
     const char *supervisor = supervisors[name_hash / 29 % G_N_ELEMENTS(supervisors)].name;
     g_autofree char *placement = draw_placement(name, supervisor);
     const char *restart = restarts[name_hash / 3 % 5];
-    bool is_limited = strcmp(restart, "temporary") == 0 && name_hash / 307 % 2 == 0;
+    /* In a gentle world no agent may end a process on its own. */
+    bool is_limited =
+        strcmp(restart, "temporary") == 0 && name_hash / 307 % 2 == 0 && !workload.options.gentle;
     return g_strdup_printf(
         "{%s%s,\"name\":\"%s\",\"supervisor\":\"%s\",\"command\":[\"%s\",\"%" G_GUINT64_FORMAT
         "\"],"
