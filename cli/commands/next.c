@@ -79,7 +79,7 @@ static int show_due_times(const char *expression, uint64_t every_ms, const char 
     cJSON *items = cJSON_AddArrayToObject(list, "items");
     for (int i = 0; i < options.count; i++) {
         due_ms = expression != NULL ? cron_next_ms(&cron, zone, due_ms)
-                                    : due_ms - due_ms % every_ms + every_ms;
+                                    : interval_next_ms(every_ms, due_ms);
         if (due_ms == 0) break;
         add_due_time(items, zone, due_ms);
     }

@@ -48,7 +48,7 @@ static bool calendar_open(struct round *round, const Brood__Schedule *schedule,
 /* 0: there is none. */
 static uint64_t next_after(struct round *round, const struct calendar *calendar, uint64_t at_ms)
 {
-    if (calendar->every_ms != 0) return at_ms - at_ms % calendar->every_ms + calendar->every_ms;
+    if (calendar->every_ms != 0) return interval_next_ms(calendar->every_ms, at_ms);
     round->evaluations += 1;
     return cron_next_ms(&calendar->cron, calendar->zone, at_ms);
 }
@@ -80,8 +80,8 @@ static void add_older(Brood__AdvanceSchedules__Item *item, uint64_t first_ms, ui
     item->older_count += count;
 }
 
-/* Puts the due times from `due_ms` up to the present into the item, and returns the next one. It
- * may have passed too, if the round's work is used up. */
+/* Puts the due times from `due_ms` up to the present into the item, and returns the next one. That
+ * one may have passed too, if the round has reached EVALUATIONS_MAX. */
 static uint64_t collect_passed(struct round *round, const struct calendar *calendar,
                                uint64_t due_ms, Brood__AdvanceSchedules__Item *item)
 {
@@ -103,7 +103,7 @@ static void evaluate(struct round *round, const struct child_record *child,
     const Brood__ScheduleRecord *record = child->rare->schedule;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     struct calendar calendar = {0};
-    item->due_at = record->next_due_at; /* which needs no time zone data */
+    item->due_at = record->next_due_at; /* handled even if the time zone cannot be loaded */
     if (!calendar_open(round, spec->schedule, &calendar, item)) return;
     uint64_t from_ms =
         record->next_due_at != 0 ? stored_due_here_ms(&calendar, record) : record->handled_until_at;

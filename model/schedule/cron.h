@@ -40,4 +40,8 @@ char *cron_format(const struct cron *cron);
  * one. Time zone data may differ between servers, so the state machine must not call this. */
 uint64_t cron_next_ms(const struct cron *cron, GTimeZone *zone, uint64_t after_ms);
 
+/* The same for a schedule that has an interval instead of an expression: the first multiple of
+ * `every_ms`, which must be positive, that is later than `after_ms`. */
+uint64_t interval_next_ms(uint64_t every_ms, uint64_t after_ms);
+
 #endif

@@ -1,4 +1,4 @@
-/* cron_next.c — finds the next due time of a cron expression.
+/* cron_next.c — finds the next due time of a cron expression or an interval.
  *
  * Times in this file are seconds. A "local" time is what the zone's clock shows, counted as if it
  * were UTC. An "interval" is GLib's number for a period in which the zone's offset is constant;
@@ -81,4 +81,9 @@ uint64_t cron_next_ms(const struct cron *cron, GTimeZone *zone, uint64_t after_m
         return due < END_S ? (uint64_t)due * 1000 : 0;
     }
     return 0;
+}
+
+uint64_t interval_next_ms(uint64_t every_ms, uint64_t after_ms)
+{
+    return after_ms - after_ms % every_ms + every_ms;
 }
