@@ -118,9 +118,13 @@ static bool read_parameters(struct request *request, Brood__ApplyManifest *apply
     return true;
 }
 
+/* Loading a zone reads and parses a file, so each one is checked once. */
 static bool check_time_zones(const struct manifest *manifest, struct fault *fault)
 {
+    g_autoptr(GHashTable) checked = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; i < manifest->count; i++) {
+        const Brood__Schedule *schedule = manifest->children[i]->schedule;
+        if (schedule == NULL || !g_hash_table_add(checked, schedule->time_zone)) continue;
         char at[32];
         g_snprintf(at, sizeof at, "/children/%zu", i);
         if (!children_check_time_zone(manifest->children[i], at, fault)) return false;
