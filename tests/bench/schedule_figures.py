@@ -4,7 +4,7 @@ import datetime
 import time
 
 from bench import cpu_ns, group, percentile, report
-from harness import wait_until
+from harness import expect, wait_until
 from start_figures import COMMAND, COUNT, ENVIRONMENT, start_all
 
 IDLE_COUNT = 10000
@@ -57,12 +57,15 @@ def punctuality(cluster):
 
 
 def burst(cluster):
-    # An interval is aligned to 1970, so a long one can be chosen that ends in a few seconds.
+    # Due times are multiples of the interval. Choose one of about three weeks that has a multiple
+    # in a few seconds, so that the jobs are due exactly once during the measurement.
     due_ms = int(time.time() + 8) * 1000
     parts = next(n for n in range(1000, 1 << 20) if due_ms % n < 500)
     jobs = apply_jobs(cluster, COUNT, {"every_ms": due_ms // parts})
     due, leader = seconds_of(jobs[0]["schedule"]["next_due_at"]), cluster.leader()
-    time.sleep(due - time.time())
+    wait_s = due - time.time()
+    expect(0 < wait_s <= 8, "the jobs were not ready before their due time")
+    time.sleep(wait_s)
     # The metrics have six lines for each job, so they would cost more than in `start_all`.
     wait_until(
         "all run",
