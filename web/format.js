@@ -125,6 +125,7 @@ const levels = {
   paused: 'warn',
   'awaits promotion': 'warn',
   succeeded: 'good',
+  missed: 'warn',
   updating: 'busy',
   degraded: 'warn',
   mixed: 'warn',

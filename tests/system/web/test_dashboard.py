@@ -338,6 +338,32 @@ def the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
 
 
 @check
+def a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(trial):
+    schedule = {"cron": "17 4 29 2 *", "time_zone": "Europe/Berlin"}
+    trial.api.put("dash-cron", ["/bin/echo", "leap day"], schedule=schedule)
+    trial.go("#/child/dash-cron")
+    trial.wait_text("#drawer-panel", "17 4 29 2 * in Europe/Berlin")
+    trial.browser.wait(
+        "return document.querySelector('#drawer-panel time[datetime*=\"-02-29T03:17\"]') !== null;",
+        what="the next due time is shown",
+    )
+    trial.click('#drawer [data-action="pause"]')
+    trial.wait_text("#drawer-panel", "Europe/Berlin, paused")
+    trial.click('#drawer [data-action="trigger"]')
+    trial.wait_text("#drawer-panel", "1, succeeded")
+    trial.shot("schedule")
+    trial.click('#drawer [data-action="resume"]')
+    trial.wait_text('#drawer [data-action="pause"]', "Pause")
+    expect(not trial.api.child("dash-cron")["schedule"]["paused"], "it is still paused")
+
+    trial.api.put("dash-cron", ["/bin/sleep", "1000"], schedule={"every_ms": 1000})
+    trial.go("#/child/dash-cron/runs")
+    trial.wait_text("#drawer-panel", "due times, the previous run had not ended", seconds=30)
+    trial.shot("scheduled-runs")
+    trial.api.remove("/v1/children/dash-cron?wait&timeout_ms=20000")
+
+
+@check
 def the_log_is_shown_and_followed(trial):
     browser = trial.browser
     trial.go("#/child/dash-ticker/logs")
@@ -755,6 +781,7 @@ def main():
             "dash-later",
             "dash-daemon",
             "dash-job",
+            "dash-cron",
         ):
             api.remove(f"/v1/children/{name}?wait&timeout_ms=20000")
         api.remove("/v1/services/dash-web")
