@@ -1059,7 +1059,7 @@ paths:
       operationId: resumeChild
       tags: ["children"]
       summary: "Resume the schedule of a job"
-      description: "The job runs again at its next due time."
+      description: "The job runs again at its next due time. A schedule that is not paused, but more than a minute ahead of the leader’s clock (the alarm `schedules_ahead`), continues from the present."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
         - {"$ref": "#/components/parameters/dry_run"}

@@ -102,6 +102,14 @@ static void set_reason(Brood__Run *run, const char *reason)
     string_set(&run->reason, reason);
 }
 
+/* Whether the run's due time will come again, because 'brood resume' has set the schedule back.
+ * This record is then what keeps it from running twice. */
+static bool ran_early(const struct child_record *child, const Brood__Run *run)
+{
+    const Brood__ScheduleRecord *schedule = child->rare->schedule;
+    return schedule != NULL && !is_omission(run) && run->due_at > schedule->handled_until_at;
+}
+
 /* Drops the oldest ended runs beyond keep_runs. The open failure stays, and so does the last run
  * that was executed: a client may be about to read its outcome. */
 static void trim(struct child_record *next)
@@ -116,7 +124,7 @@ static void trim(struct child_record *next)
     }
     for (size_t i = 0; i < rare->n_runs; i++) {
         Brood__Run *run = rare->runs[i];
-        bool is_old = !is_open(run) && ended-- > next->spec->keep_runs;
+        bool is_old = !is_open(run) && ended-- > next->spec->keep_runs && !ran_early(next, run);
         if (is_old && run != executed && run->number != rare->failed_run) message_free(run);
         else rare->runs[kept++] = run;
     }
@@ -178,7 +186,8 @@ void run_begin(struct state *state, struct child_record *next, uint64_t due_at_m
 void run_omit(struct state *state, struct child_record *next, const struct omission *omission)
 {
     Brood__Run *run = last_record(next);
-    if (run == NULL || run->state != omission->state || strcmp(run->reason, omission->reason) != 0)
+    if (run == NULL || run->state != omission->state ||
+        strcmp(run->reason, omission->reason) != 0 || run->last_due_at >= omission->first_due_at_ms)
         run = add_run(state, next, omission->first_due_at_ms);
     MESSAGE_SET(run, due_count, run->due_count + omission->count);
     MESSAGE_SET(run, last_due_at, omission->last_due_at_ms);

@@ -8,6 +8,12 @@ uint64_t schedule_wake_at_ms(const struct child_record *child)
     return record->error != NULL ? record->retry_at : record->next_due_at;
 }
 
+bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    return MAX(record->handled_until_at, record->unknown_until_at) > now_ms + SCHEDULE_AHEAD_MS;
+}
+
 static int compare_wake(const void *a, const void *b)
 {
     const struct child_record *left = a, *right = b;

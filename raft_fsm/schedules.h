@@ -21,4 +21,10 @@ void state_each_scheduled(const struct state *state, child_visitor visit, void *
 /* The number of schedules whose due times the leader cannot compute. */
 size_t state_schedule_errors(const struct state *state);
 
+/* More than the clocks of two servers usually differ by. */
+#define SCHEDULE_AHEAD_MS 60000
+/* Whether this child's schedule can start no run for more than SCHEDULE_AHEAD_MS after `now_ms`,
+ * because an earlier clock was ahead of the present one. */
+bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms);
+
 #endif

@@ -87,7 +87,10 @@ const struct command resume_command = {
     .name = "resume",
     .summary = "Resume the schedule of a job",
     .usage = "NAME",
-    .description = "The job runs again at its next due time. Skipped ones are not made up for.",
+    .description =
+        "The job runs again at its next due time. Skipped ones are not made up for.\n"
+        "A schedule that is not paused, but that a wrong clock has moved into the future,\n"
+        "returns to the present.",
     .arguments = {1, 1},
     .run = run_resume,
 };

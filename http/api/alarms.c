@@ -189,35 +189,35 @@ static void of_unsettled_era(const struct alarms *alarms, const struct state *st
                 nodes, count == 1 ? names[0] : "NODE");
 }
 
-/* More than the clocks of two servers usually differ by. */
-#define SCHEDULE_AHEAD_MS 60000
-
 struct schedules_ahead {
-    uint64_t after_ms;
+    uint64_t now_ms;
     size_t count;
+    const char *first_name;
 };
 
 static bool count_schedule_ahead(const struct child_record *child, void *data)
 {
     struct schedules_ahead *ahead = data;
-    ahead->count += child->rare->schedule->handled_until_at > ahead->after_ms;
+    if (schedule_is_ahead(child, ahead->now_ms) && ahead->count++ == 0)
+        ahead->first_name = child->name;
     return true;
 }
 
 static void of_schedules(const struct alarms *alarms, const struct state *state)
 {
-    struct schedules_ahead ahead = {.after_ms = clock_wall_ms() + SCHEDULE_AHEAD_MS};
+    struct schedules_ahead ahead = {.now_ms = clock_wall_ms()};
     if (state_schedule_errors(state) > 0)
         raise_alarm(alarms, "schedule_error",
                     "schedules whose due times the leader cannot compute: %zu",
                     state_schedule_errors(state));
-    if (state_at_ms(state) > ahead.after_ms)
+    /* No schedule is ahead unless some command was, so the scan is rarely needed. */
+    if (state_at_ms(state) > ahead.now_ms + SCHEDULE_AHEAD_MS)
         state_each_scheduled(state, count_schedule_ahead, &ahead);
     if (ahead.count > 0)
         raise_alarm(alarms, "schedules_ahead",
-                    "schedules that wait because the leader's clock is behind due times that they "
-                    "have already handled: %zu",
-                    ahead.count);
+                    "schedules that are ahead of the leader's clock, and start no runs: %zu; if "
+                    "that clock is correct, resume each of them, as in 'brood resume %s'",
+                    ahead.count, ahead.first_name);
 }
 
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,

@@ -137,7 +137,8 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
                             struct fault *fault);
 /* These carry out a checked request, and return the type of its event; NULL if nothing changes. */
 const char *schedule_trigger(struct state *state, struct child_record *next);
-const char *schedule_set_paused(struct child_record *next, bool paused);
+const char *schedule_pause(struct child_record *next);
+const char *schedule_resume(struct state *state, struct child_record *next);
 /* Keeps every due time up to the present from running: the lost history may have run it. */
 void schedules_begin_era(struct state *state);
 

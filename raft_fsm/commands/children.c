@@ -707,8 +707,8 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
         event = "reload";
         break;
     case BROOD__CHILD_REQUEST__KIND__TRIGGER: event = schedule_trigger(state, next); break;
-    case BROOD__CHILD_REQUEST__KIND__PAUSE: event = schedule_set_paused(next, true); break;
-    case BROOD__CHILD_REQUEST__KIND__RESUME: event = schedule_set_paused(next, false); break;
+    case BROOD__CHILD_REQUEST__KIND__PAUSE: event = schedule_pause(next); break;
+    case BROOD__CHILD_REQUEST__KIND__RESUME: event = schedule_resume(state, next); break;
     case BROOD__CHILD_REQUEST__KIND__DISMISS:
         next->rare->failed_run = 0;
         event = old->rare->failed_run != 0 ? "dismiss" : NULL;

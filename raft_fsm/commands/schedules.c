@@ -80,12 +80,24 @@ static bool is_too_late(const struct state *state, const Brood__Schedule *schedu
     return state->stamp_ms > due_at_ms + limit_ms;
 }
 
+/* Possible only after rewind_to_present. */
+static bool has_run(const struct child_record *child, uint64_t due_at_ms)
+{
+    for (size_t i = 0; i < child->rare->n_runs; i++)
+        if (child->rare->runs[i]->due_at == due_at_ms && child->rare->runs[i]->due_count == 0)
+            return true;
+    return false;
+}
+
 static void handle_newest(struct state *state, struct child_record *next, uint64_t due_at_ms)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
     const char *suspension = suspension_of(next), *overlap = overlap_refusal(next, spec->schedule);
     if (due_at_ms <= next->rare->schedule->unknown_until_at) {
         omit_one(state, next, due_at_ms, RUN(MISSED), REASON_RECOVERED);
+    } else if (has_run(next, due_at_ms)) {
+        omit_one(state, next, due_at_ms, RUN(SKIPPED),
+                 "it had already run while the leader's clock was ahead");
     } else if (suspension != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
     } else if (is_too_late(state, spec->schedule, due_at_ms)) {
@@ -98,7 +110,7 @@ static void handle_newest(struct state *state, struct child_record *next, uint64
     }
 }
 
-static void pass(Brood__ScheduleRecord *record, uint64_t due_at_ms)
+static void mark_handled(Brood__ScheduleRecord *record, uint64_t due_at_ms)
 {
     record->last_due_at = due_at_ms;
     record->handled_until_at = due_at_ms;
@@ -111,11 +123,11 @@ static void advance(struct state *state, const struct child_record *child,
     Brood__ScheduleRecord *record = next->rare->schedule;
     if (item->older_count > 0) {
         handle_older(state, next, item);
-        pass(record, item->older_last_at);
+        mark_handled(record, item->older_last_at);
     }
     if (item->due_at != 0) {
         handle_newest(state, next, item->due_at);
-        pass(record, item->due_at);
+        mark_handled(record, item->due_at);
     }
     record->version = state->revision;
     record->next_due_at = item->next_due_at;
@@ -171,7 +183,7 @@ void schedule_reset(struct state *state, struct child_record *next)
     if (record != NULL && record->next_due_at != 0 && record->next_due_at <= state->stamp_ms) {
         omit_one(state, next, record->next_due_at, RUN(MISSED),
                  "the schedule was changed before a leader reached it");
-        pass(record, record->next_due_at);
+        mark_handled(record, record->next_due_at);
     }
     if (!next->spec->scheduled) {
         g_clear_pointer(&next->rare->schedule, message_free);
@@ -235,11 +247,32 @@ const char *schedule_trigger(struct state *state, struct child_record *next)
     return "trigger";
 }
 
-const char *schedule_set_paused(struct child_record *next, bool paused)
+const char *schedule_pause(struct child_record *next)
 {
-    if ((next->rare->schedule->paused != 0) == paused) return NULL;
-    next->rare->schedule->paused = paused;
-    return paused ? "pause" : "resume";
+    if (next->rare->schedule->paused) return NULL;
+    next->rare->schedule->paused = true;
+    return "pause";
+}
+
+/* Makes the leader compute due times from the present again. The runs of later due times stay in
+ * the child's records, where has_run finds them. */
+static void rewind_to_present(struct state *state, struct child_record *next)
+{
+    Brood__ScheduleRecord *record = next->rare->schedule;
+    record->unknown_until_at = MIN(record->unknown_until_at, state->stamp_ms);
+    if (record->handled_until_at <= state->stamp_ms) return;
+    record->handled_until_at = state->stamp_ms;
+    record->last_due_at = 0;
+    schedule_reset(state, next);
+}
+
+const char *schedule_resume(struct state *state, struct child_record *next)
+{
+    /* Ending a pause is routine, and does not confirm that the leader's clock is correct. */
+    if (next->rare->schedule->paused) next->rare->schedule->paused = false;
+    else if (schedule_is_ahead(next, state->stamp_ms)) rewind_to_present(state, next);
+    else return NULL;
+    return "resume";
 }
 
 /* ----------------------------------------------------------------- recovery */

@@ -16,6 +16,8 @@ static const struct {
     {SCHEDULED_PREFIX "skip", "\"every_ms\":2000", 2000},
     {SCHEDULED_PREFIX "queue", "\"every_ms\":3000,\"overlap\":\"queue\"", 3000},
     {SCHEDULED_PREFIX "replace", "\"every_ms\":3000,\"overlap\":\"replace\"", 3000},
+    /* Longer than most recoveries, so that its newest due time may have run in the lost history. */
+    {SCHEDULED_PREFIX "rare", "\"every_ms\":20000", 20000},
     {SCHEDULED_PREFIX "minute", "\"cron\":\"* * * * *\",\"missed\":\"skip\"", 60000},
 };
 
@@ -34,6 +36,7 @@ static struct {
     struct {
         uint64_t create_index;
         uint64_t periods_before; /* from 1970 to its creation */
+        uint64_t handled_until_at;
     } counts[G_N_ELEMENTS(jobs)];
 } scheduled;
 
@@ -116,14 +119,34 @@ void scheduled_jobs_executed(const struct task *task)
 
 /* ---- each one is accounted for */
 
-static void check_counts(const struct state *state, size_t i)
+/* After a resume has set a schedule back, only the runs that are still listed are not repeated. */
+static gboolean is_forgotten(void *key, void *execution, void *data)
+{
+    const struct child_record *child = data;
+    g_autofree char *prefix = g_strconcat(child->name, " ", NULL);
+    char due_at[UTC_SIZE];
+    (void)execution;
+    if (!g_str_has_prefix(key, prefix)) return false;
+    const char *executed_for = (const char *)key + strlen(prefix);
+    for (size_t i = 0; i < child->rare->n_runs; i++) {
+        utc_format(child->rare->runs[i]->due_at, due_at);
+        if (child->rare->runs[i]->due_count == 0 && strcmp(executed_for, due_at) == 0) return false;
+    }
+    utc_format(child->rare->schedule->handled_until_at, due_at);
+    return strcmp(executed_for, due_at) > 0;
+}
+
+static void check_counts(const struct state *state, size_t i, bool is_resume)
 {
     const struct child_record *child = state_child(state, jobs[i].name);
     if (child == NULL) return;
     const Brood__ScheduleRecord *record = child->rare->schedule;
     uint64_t counted = record->started + record->skipped + record->missed;
     uint64_t periods = record->handled_until_at / jobs[i].period_ms;
-    if (scheduled.counts[i].create_index != child->create_index) {
+    bool is_set_back = is_resume && record->handled_until_at < scheduled.counts[i].handled_until_at;
+    scheduled.counts[i].handled_until_at = record->handled_until_at;
+    if (is_set_back) g_hash_table_foreach_remove(scheduled.executions, is_forgotten, (void *)child);
+    if (is_set_back || scheduled.counts[i].create_index != child->create_index) {
         scheduled.counts[i].create_index = child->create_index;
         scheduled.counts[i].periods_before = periods - counted;
     }
@@ -144,8 +167,10 @@ void scheduled_jobs_applied(const struct state *state, const Brood__Command *com
             if (command->advance_schedules->items[i]->older_count > 0)
                 coverage_count(COVERED_DUE_TIME_MISSED);
     }
+    bool is_resume = command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST &&
+                     command->child_request->kind == BROOD__CHILD_REQUEST__KIND__RESUME;
     for (size_t i = 0; scheduled.until != 0 && i < G_N_ELEMENTS(jobs); i++)
-        check_counts(state, i);
+        check_counts(state, i, is_resume);
 }
 
 char *scheduled_jobs_unsettled(void)

@@ -162,6 +162,41 @@ START_TEST(a_clock_that_is_set_back_repeats_no_due_time)
 }
 END_TEST
 
+START_TEST(resume_returns_a_schedule_from_the_future_and_repeats_no_run)
+{
+    apply_job("/bin/a", EVERY_MINUTE);
+    lead_at(MIDNIGHT + HOUR); /* by a wrong clock */
+    end_run(BROOD__CHILD_STATE__COMPLETED);
+    ck_assert_uint_eq(lead_at(MIDNIGHT + MINUTE), 0);
+    ck_assert_int_eq(request(REQUEST(PAUSE)), FAULT_NONE);
+    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE); /* this only ends the pause */
+    ck_assert(schedule_is_ahead(job(), now_ms));
+    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE);
+    ck_assert(!schedule_is_ahead(job(), now_ms));
+    for (uint64_t minutes = 2; minutes < 60; minutes++) { /* more runs than keep_runs */
+        lead_at(MIDNIGHT + minutes * MINUTE);
+        ck_runs_for(now_ms);
+        end_run(BROOD__CHILD_STATE__COMPLETED);
+    }
+    lead_at(MIDNIGHT + HOUR);
+    ck_is_idle();
+    ck_outcomes(59, 1, 59);
+    lead_at(MIDNIGHT + HOUR + MINUTE);
+    ck_runs_for(now_ms);
+    ck_assert_ptr_null(child_run(job(), 2)); /* the early run is no longer kept */
+}
+END_TEST
+
+START_TEST(resume_ignores_a_small_difference_between_clocks)
+{
+    apply_job("/bin/a", "'every_ms':1000");
+    lead_at(MIDNIGHT + MINUTE);
+    now_ms = MIDNIGHT;
+    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE);
+    ck_assert_uint_eq(state_schedules_wake_at_ms(state), MIDNIGHT + MINUTE + SECOND);
+}
+END_TEST
+
 static const struct {
     const char *schedule;
     uint64_t late_ms, started, missed;
@@ -369,6 +404,8 @@ TCase *schedule_tests(void)
     tcase_add_test(tests, the_proposal_of_a_former_leader_starts_nothing);
     tcase_add_test(tests, a_proposal_for_a_former_schedule_starts_nothing);
     tcase_add_test(tests, a_clock_that_is_set_back_repeats_no_due_time);
+    tcase_add_test(tests, resume_returns_a_schedule_from_the_future_and_repeats_no_run);
+    tcase_add_test(tests, resume_ignores_a_small_difference_between_clocks);
     tcase_add_loop_test(tests, due_times_without_a_leader_follow_the_policy, 0,
                         G_N_ELEMENTS(outages));
     tcase_add_test(tests, an_overlapping_due_time_is_skipped_by_default);
