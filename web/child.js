@@ -386,10 +386,10 @@ function describeSettings(settings) {
 
 function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
-  const labels = {permanent: 'always', transient: 'unless it ends well', temporary: 'never'};
+  const labels = {permanent: 'always', transient: 'unless it ends well'};
   const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
   if (spec.restart === 'temporary') {
-    if (!spec.retries) return restarts;
+    if (!spec.retries) return `${spec.restart} (one attempt for each run)`;
     return `${spec.restart} (up to ${spec.retries + 1} attempts for each run)`;
   }
   const parts = [restarts, `after ${max} times in ${formatDuration(within)} on another node`];
