@@ -37,11 +37,13 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
 {
     static const char *const texts[] = {[UNTIL_READY] = "is ready",
                                         [UNTIL_COMPLETED] = "has completed",
-                                        [UNTIL_RUN_ENDS] = "has ended its present run",
                                         [UNTIL_GONE] = "is gone",
                                         [UNTIL_HEARD] = "is heard again or lost"};
     if (pacer->reason != NULL) return PACER_WAIT;
-    pacer->reason = g_strdup_printf("'%s' waits until '%s' %s", step->name, other, texts[until]);
+    pacer->reason =
+        until == UNTIL_RUN_ENDS
+            ? g_strdup_printf("'%s' waits until its present run has ended", step->name)
+            : g_strdup_printf("'%s' waits until '%s' %s", step->name, other, texts[until]);
     uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
     pacer->blocked_by = hash_string(hash, other) | 1;
     return PACER_WAIT;
