@@ -151,13 +151,15 @@ static bool is_job(const cJSON *child)
 static int await_job(struct api *api, const char *name, int64_t deadline_ms, cJSON *children,
                      struct api_response *response)
 {
-    struct job job = {.name = name, .timeout_ms = deadline_ms};
+    /* The job's own exit code could be taken for one of ours. */
+    struct job job = {.name = name, .timeout_ms = deadline_ms, .failure_code = EXIT_ROLLOUT_FAILED};
     if (deadline_ms != INT64_MAX) job.timeout_ms -= monotonic_ms();
     int exit_code = job_await(api, &job, response);
-    if (json_is(response->json, "state", "completed")) return EXIT_DONE;
+    /* What has completed may be a later run. */
+    if (exit_code != EXIT_ROLLOUT_FAILED && json_is(response->json, "state", "completed"))
+        return EXIT_DONE;
     g_autofree char *output = rollout_show_output(api, name);
     add_child(children, name, false, json_string_or_empty(response->json, "reason"), output);
-    /* The job's own exit code could be taken for one of ours. */
     bool ended =
         json_is(response->json, "state", "failed") || json_is(response->json, "state", "stopped");
     return ended ? EXIT_ROLLOUT_FAILED : exit_code;

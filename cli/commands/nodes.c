@@ -131,6 +131,16 @@ static int name_unplaced(struct api *api, const cJSON *moved)
     return exit_code;
 }
 
+static bool has_job(const cJSON *children)
+{
+    const cJSON *child = NULL;
+    cJSON_ArrayForEach(child, children)
+    {
+        if (json_is(json_member(child, "spec"), "restart", "temporary")) return true;
+    }
+    return false;
+}
+
 static int run_drain(const struct invocation *call)
 {
     struct api *api = call->api;
@@ -146,16 +156,19 @@ static int run_drain(const struct invocation *call)
     if (!pages_get(api, there, 0, 0, &children)) return api_fail(&children);
     if (!api_send(api, &request, &response)) return api_fail(&response);
     name_bound(pages_items(&children), name);
-    bool has_interrupted = false;
-    if (options.no_wait) drain_print_overrides(api, name, &children.index);
-    else if (!drain_wait(api, name, children.index, options.timeout_ms, &has_interrupted,
-                         &response))
+    struct drained_jobs jobs = {0};
+    if (options.no_wait) drain_print_overrides(api, name, &children.index, &jobs);
+    else if (!drain_wait(api, name, children.index, options.timeout_ms, &jobs, &response))
         return api_fail(&response);
     print_node(name, &response);
     fflush(stdout);
-    int exit_code = options.no_wait ? EXIT_DONE : name_unplaced(api, pages_items(&children));
-    return has_interrupted ? command_fail(EXIT_FAILED, "the drain has stopped a running job")
-                           : exit_code;
+    if (options.no_wait) return EXIT_DONE;
+    int exit_code = name_unplaced(api, pages_items(&children));
+    if (jobs.were_stopped) return command_fail(EXIT_FAILED, "the drain has stopped a running job");
+    if (jobs.are_unknown && has_job(pages_items(&children)))
+        return command_fail(EXIT_FAILED, "the events of the drain cannot be read, so it may have "
+                                         "stopped a job; see 'brood status'");
+    return exit_code;
 }
 
 const struct command drain_command = {

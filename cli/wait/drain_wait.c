@@ -11,13 +11,14 @@
     "The drain stays in force, and continues when that is resolved. 'brood drain %s --force' "     \
     "waits for nothing, and 'brood undrain %s' cancels the drain"
 
-bool drain_print_overrides(struct api *api, const char *node, uint64_t *after)
+void drain_print_overrides(struct api *api, const char *node, uint64_t *after,
+                           struct drained_jobs *jobs)
 {
     g_autofree char *events = api_path("/v1/events?follow=false&topic=node&name=", node, "");
     g_autofree char *path = g_strdup_printf("%s&after=%" G_GUINT64_FORMAT, events, *after);
     g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response) || response.size == 0) return false;
-    bool has_interrupted = false;
+    jobs->are_unknown = !api_get(api, path, &response);
+    if (jobs->are_unknown || response.size == 0) return;
     g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
     for (char **line = lines; *line != NULL; line++) {
         g_autoptr(cJSON) event = cJSON_Parse(*line);
@@ -25,9 +26,8 @@ bool drain_print_overrides(struct api *api, const char *node, uint64_t *after)
         bool interrupts = json_is(event, "type", "job_interrupted");
         if (interrupts || json_is(event, "type", "budget_overridden"))
             fprintf(stderr, "%s: %s\n", node, json_string_or_empty(event, "reason"));
-        has_interrupted = has_interrupted || interrupts;
+        if (interrupts) jobs->were_stopped = true;
     }
-    return has_interrupted;
 }
 
 /* What the replicas on the node are waiting for. */
@@ -135,7 +135,7 @@ static bool is_empty(const cJSON *node)
 }
 
 bool drain_wait(struct api *api, const char *node, uint64_t after, int64_t timeout_ms,
-                bool *has_interrupted, struct api_response *response)
+                struct drained_jobs *jobs, struct api_response *response)
 {
     g_autofree char *path = api_path("/v1/nodes/", node, "");
     g_autoptr(GHashTable) printed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -148,7 +148,7 @@ bool drain_wait(struct api *api, const char *node, uint64_t after, int64_t timeo
             return false;
         bool drained = is_empty(response->json);
         if (!drained && monotonic_ms() < MIN(end_ms, survey_ms)) continue;
-        if (drain_print_overrides(api, node, &after)) *has_interrupted = true;
+        drain_print_overrides(api, node, &after, jobs);
         if (drained) return true;
         if (json_is(response->json, "state", "ready")) {
             response->exit_code = EXIT_CONFLICT;

@@ -87,13 +87,17 @@ struct job_watch {
     bool is_stale; /* much may have happened since the child was read */
 };
 
-static int conclude(const char *name, const cJSON *run)
+static int conclude(const struct job *job, const cJSON *run)
 {
     int code = job_exit_code(run);
     if (code <= EXIT_DONE) return code;
+    if (job->failure_code != 0) {
+        if (json_is(run, "state", "succeeded")) return EXIT_DONE;
+        code = job->failure_code;
+    }
     const char *reason = json_string_or_empty(run, "reason");
     return command_fail((enum exit_code)code, "run %.0f of %s %s%s%s", json_number(run, "number"),
-                        name, json_string_or_empty(run, "state"), *reason != '\0' ? ": " : "",
+                        job->name, json_string_or_empty(run, "state"), *reason != '\0' ? ": " : "",
                         reason);
 }
 
@@ -115,7 +119,7 @@ static int follow_run(struct api *api, struct job_watch *watch, const char *path
         watch->place_deadline_ms = INT64_MAX;
         watch->is_stale = watch->job.shows_output;
     }
-    if (!watch->is_stale) return conclude(watch->job.name, run);
+    if (!watch->is_stale) return conclude(&watch->job, run);
     show_output(api, path, epoch, watch->deadline_ms);
     return -1;
 }

@@ -19,6 +19,7 @@ struct job {
      * an older spec is in progress. */
     uint64_t run, create_index;
     int64_t timeout_ms; /* INT64_MAX: none */
+    int failure_code;   /* if not 0: the exit code of every failure; that of a success is 0 */
     bool shows_output;  /* on stdout, as it comes */
 };
 
