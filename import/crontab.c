@@ -11,7 +11,9 @@ struct crontab {
     const char *owner; /* of a user's crontab; NULL if it is not known */
     const char *root;  /* of the tree that it is installed in; usually "" */
     bool names_users;
-    cJSON *variables; /* those assigned above the current line */
+    cJSON *variables;  /* those assigned above the current line */
+    GHashTable *tasks; /* task_of → the number of such entries in the file */
+    GHashTable *lines; /* line → the number of such entries so far */
 };
 
 const char *crontab_format_of(const char *path)
@@ -117,15 +119,49 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
         draft_lose(child, LOSS_LOST, "RANDOM_DELAY", "brood adds no delay; choose another minute");
 }
 
-static void read_entry(const struct crontab *crontab, const char *name, const char *line,
-                       const char *place)
+/* Returns the times, the user (or "") and the command as groups 1 to 3, or NULL. */
+static const char **match_entry(const struct crontab *crontab, const char *line)
+{
+    return text_match(crontab->import, line,
+                      crontab->names_users
+                          ? "^(@\\S++|(?!@)(?:\\S++\\s++){4}\\S++)\\s+(\\S+)\\s+(.+)"
+                          : "^(@\\S++|(?!@)(?:\\S++\\s++){4}\\S++)()\\s+(.+)");
+}
+
+/* What an entry does, without its times. */
+static const char *task_of(const struct crontab *crontab, const char *line)
+{
+    const char **parts = match_entry(crontab, line);
+    return parts == NULL ? line : text_format(crontab->import, "%s %s", parts[2], parts[3]);
+}
+
+/* Adds one to the count of `key`, and returns the new count. */
+static unsigned count_key(GHashTable *counts, const char *key)
+{
+    unsigned count = GPOINTER_TO_UINT(g_hash_table_lookup(counts, key)) + 1;
+    g_hash_table_insert(counts, (char *)key, GUINT_TO_POINTER(count));
+    return count;
+}
+
+/* "FILE-PROGRAM-HASH". An entry must keep its name when others are added, moved or removed, or the
+ * next import would schedule it twice. Only entries with the same task differ by their times. */
+static const char *name_entry(const struct crontab *crontab, const char *line)
 {
     struct import *import = crontab->import;
-    struct draft *child = draft_new(import, name);
-    const char **parts =
-        text_match(import, line,
-                   crontab->names_users ? "^(@\\S++|(?!@)(?:\\S++\\s++){4}\\S++)\\s+(\\S+)\\s+(.+)"
-                                        : "^(@\\S++|(?!@)(?:\\S++\\s++){4}\\S++)()\\s+(.+)");
+    const char *task = task_of(crontab, line), *key = task;
+    if (GPOINTER_TO_UINT(g_hash_table_lookup(crontab->tasks, task)) > 1)
+        key = text_format(import, "%u %s", count_key(crontab->lines, line), line);
+    const char **program = text_match(import, task, "^\\S* (?:\\S*/)?([A-Za-z0-9]+)");
+    g_autofree char *hash = g_compute_checksum_for_string(G_CHECKSUM_SHA256, key, -1);
+    return text_format(import, "%.38s-%.16s-%.6s", crontab->name,
+                       program != NULL ? program[1] : "job", hash);
+}
+
+static void read_entry(const struct crontab *crontab, const char *line, const char *place)
+{
+    struct import *import = crontab->import;
+    struct draft *child = draft_new(import, name_entry(crontab, line));
+    const char **parts = match_entry(crontab, line);
     child->is_job = true;
     if (parts == NULL) {
         draft_lose(child, LOSS_REFUSED, place, "expected five time fields, %sand a command",
@@ -159,6 +195,8 @@ void crontab_read(struct import *import, const char *text)
     const char **tree = text_match(import, import->path, "^(.*)/(etc|var/spool)/cron");
     const char *name = strcmp(file, "-") == 0 ? "cron" : file;
     const char *owner = text_matches(import->path, USER_PATH) ? file : NULL;
+    g_autoptr(GHashTable) tasks = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
     struct crontab crontab = {
         .import = import,
         .name = given ?: name,
@@ -166,22 +204,23 @@ void crontab_read(struct import *import, const char *text)
         .root = tree == NULL ? "" : tree[1],
         .names_users = strcmp(import->format, "cron.d") == 0,
         .variables = map_new(import),
+        .tasks = tasks,
+        .lines = seen,
     };
     map_set(crontab.variables, "SHELL", "/bin/sh");
     map_set(crontab.variables, "PATH", "/usr/bin:/bin");
     const cJSON *lines = text_lines(import, text);
-    unsigned entries = 0, entry = 0, number = 1;
-    for (const cJSON *item = lines->child; item != NULL; item = item->next)
-        entries += is_entry(import, text_strip(import, item->valuestring));
+    for (const cJSON *item = lines->child; item != NULL; item = item->next) {
+        const char *line = text_strip(import, item->valuestring);
+        if (is_entry(import, line)) count_key(tasks, task_of(&crontab, line));
+    }
+    unsigned number = 1;
     for (const cJSON *item = lines->child; item && !import->error; item = item->next, number++) {
         const char *line = text_strip(import, item->valuestring);
         const char **assignment = *line == '#' ? NULL : match_assignment(import, line);
         if (assignment != NULL && strcmp(assignment[1], "LOGNAME") != 0) /* cron sets that */
             map_set(crontab.variables, assignment[1], assignment[2]);
         if (!is_entry(import, line)) continue;
-        read_entry(&crontab,
-                   entries == 1 ? crontab.name
-                                : text_format(import, "%.56s-%u", crontab.name, ++entry),
-                   line, text_format(import, "%s:%u", file, number));
+        read_entry(&crontab, line, text_format(import, "%s:%u", file, number));
     }
 }

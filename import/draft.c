@@ -140,6 +140,16 @@ void draft_lose(struct draft *child, enum loss_kind kind, const char *key, const
     g_ptr_array_add(import->losses, loss);
 }
 
+void draft_withdraw_loss(struct draft *child, const char *key)
+{
+    GPtrArray *losses = child->import->losses;
+    for (guint i = losses->len; i-- > 0;) {
+        const struct import_loss *loss = losses->pdata[i];
+        if (loss->child == child && strcmp(loss->key, key) == 0)
+            g_ptr_array_remove_index(losses, i);
+    }
+}
+
 void import_lose(struct import *import, const char *key, const char *text)
 {
     struct draft *file = import_allocate(import, sizeof *file);

@@ -104,6 +104,8 @@ void draft_set_text(struct draft *child, const char *field, const char *text, co
 void draft_set_number(struct draft *child, const char *field, double number, const char *why);
 void draft_set_true(struct draft *child, const char *field, const char *why);
 void draft_set_stop_signal(struct draft *child, double signal, const char *why);
+/* Takes back what has been reported for `key`, because a later conversion has made it untrue. */
+void draft_withdraw_loss(struct draft *child, const char *key);
 /* The same delay before every restart, whatever the exit and however long the run. */
 void draft_set_delay(struct draft *child, double delay_ms, const char *why);
 /* Give up after `retries` restarts in a row, each after a run shorter than `early_ms`. NAN for that

@@ -218,6 +218,7 @@ static void make_job(struct draft *child)
         draft_lose(child, LOSS_LOST, "RestartSec", "a job is retried after %d s at the latest",
                    LIMIT_RESTART_WAIT_MS / 1000);
     if (json_member(child->spec, "retries") != NULL) return;
+    draft_withdraw_loss(child, "StartLimitBurst");
     draft_set_number(child, "retries", 4, "Restart=, within systemd's default of 5 starts");
     draft_lose(child, LOSS_NOTE, "Restart", "a run that fails is retried 4 times; see retries");
 }
