@@ -45,7 +45,7 @@ static void append_list(GString *text, uint64_t values)
 /* Returns the step with which `*` yields exactly `values`, or 0 if there is none. */
 static unsigned step_of(const struct field *field, uint64_t values)
 {
-    for (unsigned step = 1; step <= field->last - field->first; step++)
+    for (unsigned step = 1; step <= field->last - field->first + 1; step++)
         if (values == values_between(field->first, field->last, step)) return step;
     return 0;
 }
@@ -57,7 +57,8 @@ char *cron_format(const struct cron *cron)
         unsigned step = step_of(&fields[i], cron->values[i]);
         /* In the hour, `*` has a meaning of its own. Elsewhere, "0,45" is clearer than a step. */
         bool star = i == CRON_HOUR ? cron->follows_real_time
-                                   : step == 1 || (i == CRON_MINUTE && step > 0 && 60 % step == 0);
+                                   : step == 1 || (i == CRON_MINUTE && step > 0 && step < 60 &&
+                                                   60 % step == 0);
         if (i > 0) g_string_append_c(text, ' ');
         if (!star) append_list(text, cron->values[i]);
         else if (step == 1) g_string_append_c(text, '*');
@@ -164,7 +165,7 @@ static bool parse_item(struct parser *parser, uint64_t *values)
         return refuse_syntax(parser);
 
     if (step == 0) return refuse(parser, "has a step of 0");
-    if (step > field->last - field->first)
+    if (step > field->last - field->first + 1)
         return refuse(parser,
                       "has a step that exceeds the field, so only %u would match; write '%u', or "
                       "use an interval instead of a cron expression",
