@@ -7,18 +7,19 @@
 
 #define ANY_EPOCH UINT64_MAX
 #define ANY_RUN UINT64_MAX
+#define TAIL_NOT_GIVEN UINT64_MAX
 
 static struct {
     bool follow, timestamps, previous;
     uint64_t tail, epoch, run;
     char *stream;
-} options = {.tail = 100, .epoch = ANY_EPOCH, .run = ANY_RUN};
+} options = {.tail = TAIL_NOT_GIVEN, .epoch = ANY_EPOCH, .run = ANY_RUN};
 
 static const struct cli_option logs_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow),
      "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
-     "Number of most recent lines to show, of each replica (default: 100)"},
+     "Number of most recent lines to show, of each replica (default: 100; with --run, all)"},
     {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
@@ -177,6 +178,7 @@ static int run_logs(const struct invocation *call)
         return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
     if (options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN) > 1)
         return command_fail(EXIT_USAGE, "give only one of --previous, --epoch and --run");
+    if (options.tail == TAIL_NOT_GIVEN) options.tail = options.run != ANY_RUN ? LOG_TAIL_ALL : 100;
     /* Output can be read while the cluster has no leader. */
     resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};
     int exit_code = resource_resolve(call->api, &resource);

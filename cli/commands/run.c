@@ -108,6 +108,43 @@ static void print_warnings(struct api *api, const cJSON *spec, const struct api_
     fputs(warnings, stderr);
 }
 
+/* Whether the write at `index` has changed the spec, and not only begun a run. */
+static bool has_updated(struct api *api, const char *name, uint64_t index)
+{
+    g_autofree char *events = api_path("/v1/events?follow=false&topic=child&name=", name, "");
+    g_autofree char *path = g_strdup_printf("%s&after=%" G_GUINT64_FORMAT, events, index - 1);
+    g_auto(api_response) response = {0};
+    if (!api_get(api, path, &response) || response.size == 0) return false;
+    g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
+    for (char **line = lines; *line != NULL; line++) {
+        g_autoptr(cJSON) event = cJSON_Parse(*line);
+        if (json_is(event, "type", "updated")) return true;
+    }
+    return false;
+}
+
+/* The command replaces the whole spec, which surprises whoever only wanted to run the job now. */
+static void warn_of_lost_schedule(struct api *api, const char *name,
+                                  const struct api_response *written)
+{
+    uint64_t previous = (uint64_t)json_number(written->json, "generation") - 1;
+    if (written->status == 201 || previous == 0 || !has_changed(written)) return;
+    g_autofree char *path = api_path("/v1/children/", name, "/generations");
+    g_auto(api_response) history = {0};
+    if (!api_get(api, path, &history)) return;
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, json_member(history.json, "items"))
+    {
+        if ((uint64_t)json_number(item, "generation") == previous &&
+            has_schedule(json_member(item, "spec")) && has_updated(api, name, written->index))
+            fprintf(stderr,
+                    "warning: this has removed the schedule of %s; 'brood rollback %s --to "
+                    "%" G_GUINT64_FORMAT "' restores it, and 'brood trigger' runs a scheduled job "
+                    "now\n",
+                    name, name, previous);
+    }
+}
+
 /* Writes the spec, and sees to it that this leads to a run. */
 static bool begin(struct api *api, const cJSON *spec, bool begins_run,
                   struct api_response *response)
@@ -119,6 +156,7 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
         printf("%s: %s\n", name, json_string(response->json, "reason"));
     fflush(stdout);
     print_warnings(api, spec, response);
+    if (!options.dry_run && !has_schedule(spec)) warn_of_lost_schedule(api, name, response);
     if (options.dry_run || begins_run || has_schedule(spec) || !is_over(response->json))
         return true;
     if (!start_again(api, name, response)) return false;

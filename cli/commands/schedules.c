@@ -80,7 +80,10 @@ static int run_resume(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     if (!post(call, "/resume", &response)) return api_fail(&response);
-    return print_outcome(call->arguments[0], &response, "resumed");
+    return print_outcome(call->arguments[0], &response,
+                         json_is(response.json, "desired", "stopped")
+                             ? "resumed, but it stays stopped until 'brood start'"
+                             : "resumed");
 }
 
 const struct command resume_command = {
