@@ -228,16 +228,43 @@ void run_begin_after_stop(struct state *state, struct child_record *next)
         run_begin(state, next, 0);
 }
 
-void run_follow_new_program(struct state *state, struct child_record *next)
+#define NOT_RETRIED "; it is not retried, because its spec has changed"
+
+/* The run waits for a retry, and the program that it would repeat is gone. */
+static void cancel_retry(struct state *state, const struct child_record *old,
+                         struct child_record *next, Brood__Run *run)
 {
-    const Brood__Run *run = child_current_run(next);
+    g_autofree char *reason =
+        g_strconcat(run->reason[0] != '\0' ? run->reason : "it has not started", NOT_RETRIED, NULL);
+    next->failure = old->failure;
+    end_run(state, next, run, RUN(FAILED), reason);
+    announce(state, next, run);
+    if (next->spec->scheduled && child_current_run(next) == NULL)
+        child_give_up(state, next, reason);
+    else make_pending(next);
+}
+
+static void follow_new_program(struct state *state, const struct child_record *old,
+                               struct child_record *next)
+{
+    Brood__Run *run = find_open(next, 0);
     if (run == NULL || next->spec->restart == BROOD__RESTART_POLICY__PERMANENT) return;
     if (next->node != NULL) {
         run_begin_after_stop(state, next);
-    } else if (!run->has_due_at && child_wants_to_run(next)) {
+    } else if (run->attempts > 0 && spec_is_job(old->spec) && child_wants_to_run(next)) {
+        cancel_retry(state, old, next, run);
+    } else if (!next->spec->scheduled && !run->has_due_at && child_wants_to_run(next)) {
         if (child_queued_run(next) == NULL) run_begin(state, next, 0);
         run_replace(state, next, REASON_UPDATED);
     }
+}
+
+void runs_follow_spec(struct state *state, const struct child_record *old,
+                      struct child_record *next, bool is_new_program)
+{
+    if (is_new_program) follow_new_program(state, old, next);
+    if (next->spec->scheduled && !old->spec->scheduled)
+        runs_cancel_waiting(state, next, "the job was given a schedule");
 }
 
 void run_interrupt(struct child_record *next)
@@ -278,14 +305,13 @@ static void begin_attempt(const struct child_record *next, Brood__Run *run)
     run->has_failure = false;
 }
 
-/* A job with a newer spec is not retried, because the spec of this run is gone. A transient
- * child has used up its retries within one attempt. */
+/* Whether `spec` allows another attempt. A transient child has used up its retries within one
+ * attempt. */
 static bool may_retry(const struct child_record *old, const struct child_record *next,
-                      const Brood__Run *run)
+                      const struct spec *spec, const Brood__Run *run)
 {
-    return next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY &&
-           next->state == BROOD__CHILD_STATE__FAILED && run->attempts <= next->spec->retries &&
-           old->assigned_generation == old->generation && old->rare->given_up == NULL &&
+    return spec_is_job(spec) && next->state == BROOD__CHILD_STATE__FAILED &&
+           run->attempts <= spec->retries && old->rare->given_up == NULL &&
            next->rare->turn == TURN(NONE);
 }
 
@@ -315,8 +341,14 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
     Brood__Run *run = find_open(next, 0);
     if (run == NULL || run->state != RUN(RUNNING)) return;
     bool is_job = spec_is_job(child_assigned_spec(old));
-    bool is_replaced = old->want_down && (is_job || child_queued_run(next) != NULL);
-    if (may_retry(old, next, run)) {
+    bool is_replaced =
+        old->want_down && (is_job || next->spec->scheduled || child_queued_run(next) != NULL);
+    if (old->assigned_generation != old->generation) {
+        if (may_retry(old, next, child_assigned_spec(old), run)) {
+            g_autofree char *reason = g_strconcat(next->reason, NOT_RETRIED, NULL);
+            shared_string_set(&next->reason, reason);
+        }
+    } else if (may_retry(old, next, next->spec, run)) {
         await_retry(state, next, run);
         run->state = RUN(PENDING);
         set_reason(run, next->reason);
@@ -329,7 +361,7 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
     } else if (is_replaced) {
         end_run(state, next, run, RUN(STOPPED), old->reason);
     } else if (is_job && old->prefetch != NULL && !run->has_due_at) {
-        end_run(state, next, run, RUN(STOPPED), REASON_UPDATED); /* see run_follow_new_program */
+        end_run(state, next, run, RUN(STOPPED), REASON_UPDATED); /* see runs_follow_spec */
     } else {
         run->state = RUN(PENDING); /* it is transient or has not started, and is placed again */
         return;

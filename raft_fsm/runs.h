@@ -56,9 +56,12 @@ void runs_cancel_waiting(struct state *state, struct child_record *next, const c
 /* If the child is being stopped in order to start again, queues the run that it will start as. A
  * client learns that run from the response to its request. */
 void run_begin_after_stop(struct state *state, struct child_record *next);
-/* The child has a new spec that needs another process. Whoever has requested its current run must
- * not take the outcome of that process for their own, so it gets a new run. */
-void run_follow_new_program(struct state *state, struct child_record *next);
+/* `next` is `old` with a new spec; `is_new_program` if that needs another process. Whoever has
+ * requested the current run must not take the outcome of that process for their own, so the child
+ * gets a new run, and a run that waits for a retry fails. A job with a schedule never gets a new
+ * run: one that has had no attempt uses the new spec, or is stopped if the schedule is new. */
+void runs_follow_spec(struct state *state, const struct child_record *old,
+                      struct child_record *next, bool is_new_program);
 
 /* The job is being stopped for a drain, so its attempt fails unless it completes first. */
 void run_interrupt(struct child_record *next);

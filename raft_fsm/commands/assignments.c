@@ -97,8 +97,7 @@ static void release_by_status(struct state *state, struct child_record *next,
     const char *reason = next->reported_reason;
     if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
         if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-            child_give_up(state, next,
-                          "it was stopped when its node's lease ended, and it is temporary");
+            child_give_up(state, next, "it was stopped when its node's lease ended");
             return;
         }
         next->state = BROOD__CHILD_STATE__LOST;
@@ -140,7 +139,7 @@ static void release_by_status(struct state *state, struct child_record *next,
         return;
     }
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && next->incarnation > 0) {
-        child_give_up(state, next, "it was stopped where it ran, and it is temporary");
+        child_give_up(state, next, "its agent was stopped");
         return;
     }
     next->state = BROOD__CHILD_STATE__PENDING; /* for example, its agent shut down */
@@ -156,8 +155,7 @@ static void release_with_node(struct state *state, struct child_record *next,
         node);
     next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-        g_autofree char *text = g_strconcat(reason, ", and it is temporary", NULL);
-        child_give_up(state, next, text);
+        child_give_up(state, next, reason);
         return;
     }
     next->state = BROOD__CHILD_STATE__LOST;
@@ -201,7 +199,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
     if (by_itself) { /* and its policy does not restart it */
         release_by_status(state, next, status, 0, &none);
     } else if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-        child_give_up(state, next, "it was stopped with its siblings, and it is temporary");
+        child_give_up(state, next, "it was stopped with its siblings");
     } else {
         const struct supervisor_record *supervisor =
             state_supervisor(state, next->spec->supervisor);
@@ -314,7 +312,7 @@ static void release_drained(struct state *state, const struct child_record *chil
         return;
     }
     next->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
-    child_give_up(state, next, "its node was drained, and it is temporary");
+    child_give_up(state, next, "its node was drained");
     g_autofree char *text =
         g_strdup_printf("the job '%s' was stopped before it had finished", child->name);
     state_add_event(state, BROOD__EVENT__TOPIC__NODE, "job_interrupted", child->node,

@@ -385,7 +385,7 @@ static void child_update(struct state *state, const struct child_record *old,
     if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
     if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
     else update_assigned(state, next, step, restarts);
-    if (restarts) run_follow_new_program(state, next);
+    runs_follow_spec(state, old, next, restarts);
     schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);
     state_store_child(state, next, "updated");

@@ -111,8 +111,7 @@ static void release_missing(struct state *state, const struct child_record *chil
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         struct child_record *next = child_copy(child);
-        string_set(&next->rare->given_up,
-                   "it runs no more where the recovered state has it, and it is temporary");
+        string_set(&next->rare->given_up, "its outcome is unknown after the recovery");
         state_store_child(state, next, NULL);
     }
     child_release(state, state_child(state, child->name), RELEASE_NOT_FOUND, NULL);

@@ -37,8 +37,6 @@ bool child_may_start_later(const struct child_record *next)
 
 char *child_tried_reason(const struct child_record *child, const char *reason)
 {
-    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
-        return g_strconcat(reason, ", and it is temporary", NULL);
     if (child->rare->n_tried_nodes < 2) return g_strdup(reason);
     GString *text = g_string_new(reason);
     for (size_t i = 0; i < child->rare->n_tried_nodes; i++)

@@ -175,8 +175,8 @@ static bool is_release(const struct deployment *deployment)
     if (kind != DEPLOYMENT_KIND(APPLY)) return kind == DEPLOYMENT_KIND(ROLLBACK);
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
-        if (!change_is_job(change) && (change->before == NULL || change->target == NULL ||
-                                       !spec_equal(change->before, change->target)))
+        if (!change_is_irreversible(change) && (change->before == NULL || change->target == NULL ||
+                                                !spec_equal(change->before, change->target)))
             return true;
     }
     return deployment->supervisor_before != NULL;

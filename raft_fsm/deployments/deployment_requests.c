@@ -39,7 +39,7 @@ static bool check_still_undone(const struct state *state, const struct deploymen
     for (size_t i = 0; i < undone->change_count; i++) {
         const struct change *change = &undone->changes[i];
         struct workload now;
-        if (change_is_job(change) || !state_workload(state, change->name, &now) ||
+        if (change_is_irreversible(change) || !state_workload(state, change->name, &now) ||
             now.newest.lineage.deployment == undone->head->create_index ||
             !spec_is_same_release(now.newest.spec, change->target) ||
             spec_is_same_release(now.newest.spec, change->before))

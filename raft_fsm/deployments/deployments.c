@@ -119,6 +119,11 @@ bool change_is_job(const struct change *change)
            (change->rule != NULL && change->rule->job);
 }
 
+bool change_is_irreversible(const struct change *change)
+{
+    return change_is_job(change) && (change->before == NULL || !change->before->scheduled);
+}
+
 bool change_has_stopped_job(const struct change *change, const struct child_record *child)
 {
     return change_is_job(change) && change->deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&

@@ -61,8 +61,11 @@ void deployment_set_blocked(struct state *state, struct deployment *deployment,
 /* Forgets the ended ones that exceed the limits. */
 void deployments_trim(struct state *state);
 
-/* A job is there to complete. It is never rolled back, which would run the former one again. */
+/* Is its target a job without a schedule, which is there to complete? */
 bool change_is_job(const struct change *change);
+/* A job is not rolled back, which would run the former one again. The exception is one that had a
+ * schedule: the return to that runs nothing. */
+bool change_is_irreversible(const struct change *change);
 /* Does an apply need `child` to complete, although it is stopped? */
 bool change_has_stopped_job(const struct change *change, const struct child_record *child);
 /* Is it a server that has exited with success before its spec had run well? A port or a readiness

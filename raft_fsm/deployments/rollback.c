@@ -63,7 +63,7 @@ static void return_to(const struct state *state, struct change *change, const st
 /* A count that was changed since stays. */
 static void undo_change(struct returning *returning, const struct change *undone)
 {
-    if (change_is_job(undone)) return;
+    if (change_is_irreversible(undone)) return;
     struct change *change = change_of(returning, undone->name, undone);
     bool is_service = change->target != NULL && change->target->service != NULL;
     if (!is_service || change->count == undone->count) change->count = undone->count_before;
@@ -153,7 +153,7 @@ static bool check_has_past(const struct deployment *ended, struct fault *fault)
     const char *created = NULL;
     for (size_t i = 0; i < ended->change_count; i++) {
         const struct change *change = &ended->changes[i];
-        if (change_is_job(change)) continue;
+        if (change_is_irreversible(change)) continue;
         if (change->before == NULL) created = change->name;
         else if (change->target == NULL || !spec_equal(change->before, change->target) ||
                  (change->target->service != NULL && change->count != change->count_before))
@@ -203,7 +203,7 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
     }
     if (!check_has_past(ended, fault)) return NULL;
     for (size_t i = 0; i < ended->change_count; i++)
-        if (!change_is_job(&ended->changes[i]) &&
+        if (!change_is_irreversible(&ended->changes[i]) &&
             !check_is_latest(state, &ended->changes[i], fault))
             return NULL;
     struct returning returning;

@@ -72,7 +72,8 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         return child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     }
     if (deployment_is_rollback(deployment) && child->state == BROOD__CHILD_STATE__COMPLETED &&
-        !child->spec->scheduled && !child_has_quit(derivation->state, child))
+        !child->spec->scheduled && !change->target->scheduled &&
+        !child_has_quit(derivation->state, child))
         return false;
     if (!spec_equal(child->spec, change->target) &&
         deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
@@ -351,7 +352,7 @@ void deployment_reverse(struct state *state, struct deployment *deployment)
     replacement_begin(&replacement, state, deployment);
     for (size_t i = 0; i < deployment->change_count; i++) {
         struct change *change = &deployment->changes[i];
-        if (change_is_job(change)) keep_steps(&replacement, change, true);
+        if (change_is_irreversible(change)) keep_steps(&replacement, change, true);
         else reverse_change(&replacement, change);
     }
     replacement_end(&replacement);

@@ -3,6 +3,7 @@
 #include "model/auth/secrets.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/runs.h"
 #include "raft_fsm/services/services_internal.h"
 
 #define LONG_RUN_MS 600000
@@ -65,8 +66,23 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
 
 static bool has_run_long(const struct state *state, const struct child_record *child)
 {
-    return child_is_up(child) &&
+    return child_is_up(child) && !child->spec->scheduled &&
            MAX(child->started_at_ms, child->lineage.at_ms) + LONG_RUN_MS < state->at_ms;
+}
+
+/* Whether the spec of a scheduled job has run well, by its runs; `presumed` if they do not tell. */
+static bool judge_by_runs(const struct child_record *job, bool presumed)
+{
+    /* Unless the kept runs say otherwise, a success after the change was one of this spec. */
+    bool has_succeeded = job->rare->succeeded_at_ms > job->lineage.at_ms, has_failed = false;
+    for (size_t i = 0; i < job->rare->n_runs; i++) {
+        const Brood__Run *run = job->rare->runs[i];
+        bool is_own = run->generation == job->generation;
+        if (run->state == RUN(SUCCEEDED) && is_own) return true;
+        if (run->state == RUN(SUCCEEDED)) has_succeeded = false;
+        if (run->state == RUN(FAILED) && is_own) has_failed = true;
+    }
+    return presumed && (has_succeeded || !has_failed);
 }
 
 bool workload_ran_well(const struct state *state, const struct workload *workload)
@@ -101,7 +117,7 @@ void workload_record_good_run(struct state *state, const char *name, const struc
         next->lineage.ran_well = true;
         state_load_service(state, next);
     } else if (is_own_workload(child) && !child->lineage.ran_well &&
-               spec_equal(child->spec, spec)) {
+               spec_equal(child->spec, spec) && (!spec->scheduled || judge_by_runs(child, true))) {
         struct child_record *next = child_copy(child);
         next->lineage.ran_well = true;
         state_load_child(state, next);
@@ -111,6 +127,7 @@ void workload_record_good_run(struct state *state, const char *name, const struc
 void workloads_note_child(struct state *state, const struct child_record *old,
                           struct child_record *next)
 {
+    if (next->spec->scheduled) next->lineage.ran_well = judge_by_runs(next, next->lineage.ran_well);
     if (old == NULL || old->lineage.ran_well || !has_run_long(state, old)) return;
     const char *name = old->spec->service != NULL ? old->spec->service : old->name;
     struct workload workload;

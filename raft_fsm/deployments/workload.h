@@ -3,8 +3,8 @@
  *
  * Whether a generation *ran well* is recorded in its lineage: when all of its children have passed
  * a deployment that ended with it in place, when it is written by a PUT, or when a process of it
- * has been seen to live for ten minutes outside of any deployment. The record is never withdrawn.
- */
+ * has been seen to live for ten minutes outside of any deployment. The record is withdrawn only
+ * for a scheduled job, when a run of that generation has failed and none has succeeded. */
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
 

@@ -305,8 +305,7 @@ START_TEST(a_temporary_child_stops_with_its_siblings_and_is_not_started_again)
     rig_end(rig, "db", 1, 0);
     rig_expect(rig, "-once -web -cache +db +cache +web");
     ck_assert_str_eq(rig_state(rig, "once"), "failed");
-    ck_assert_str_eq(rig_get(rig, "once")->reason,
-                     "it was stopped with its siblings, and it is temporary");
+    ck_assert_str_eq(rig_get(rig, "once")->reason, "it was stopped with its siblings");
 }
 END_TEST
 

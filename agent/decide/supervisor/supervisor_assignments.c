@@ -27,7 +27,7 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
                       assignment->epoch, ended_epoch->epoch);
         supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else if (incarnation > 0 && assignment_is_temporary(assignment)) {
-        child_set_why(child, "its record was lost, and it is temporary");
+        child_set_why(child, "its record was lost, and a job is not started twice");
         supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else {
         supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));

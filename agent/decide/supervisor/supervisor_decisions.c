@@ -79,7 +79,7 @@ static enum life_event decide_next(struct supervisor *supervisor, struct child *
     child_begin_epoch(child, g_steal_pointer(&child->next), incarnation);
     child->next_incarnation = 0;
     if (incarnation > 0 && assignment_is_temporary(child->assignment)) {
-        child_set_why(child, "its record was lost, and it is temporary");
+        child_set_why(child, "its record was lost, and a job is not started twice");
         return LIFE_END_STOPPED;
     }
     return child_wants_up(child) ? restart_or_wait(supervisor, child) : LIFE_END_STOPPED;

@@ -307,6 +307,67 @@ START_TEST(a_new_command_waits_for_the_next_due_time)
 }
 END_TEST
 
+static void apply_retrying(const char *program)
+{
+    ck_assert_int_eq(submit(apply_manifest("{'children':[{'name':'job','command':['%s'],"
+                                           "'retries':3,'schedule':{" EVERY_MINUTE "}}]}",
+                                           program)),
+                     FAULT_NONE);
+    lead_at(now_ms);
+}
+
+START_TEST(a_run_is_not_retried_with_another_program)
+{
+    bool is_triggered = _i & 1, changes_during_attempt = _i & 2;
+    apply_retrying("/bin/a");
+    if (is_triggered) request(REQUEST(TRIGGER));
+    lead_at(is_triggered ? now_ms : MIDNIGHT + MINUTE);
+    if (changes_during_attempt) apply_retrying("/bin/b");
+    end_run(BROOD__CHILD_STATE__FAILED);
+    if (!changes_during_attempt) apply_retrying("/bin/b");
+    ck_is_idle();
+    const Brood__Run *run = child_newest_run(job());
+    ck_assert(run->number == 1 && run->state == RUN(FAILED) && run->attempts == 1);
+    ck_assert_ptr_nonnull(strstr(run->reason, "not retried, because its spec has changed"));
+    ck_assert(job()->state == BROOD__CHILD_STATE__FAILED && job()->rare->failed_run == 1);
+}
+END_TEST
+
+START_TEST(a_run_without_an_attempt_uses_the_new_spec)
+{
+    apply_job("/bin/a", EVERY_MINUTE);
+    request(REQUEST(TRIGGER));
+    apply_job("/bin/b", EVERY_MINUTE);
+    ck_assert(child_current_run(job())->number == 1 && child_current_run(job())->generation == 2);
+}
+END_TEST
+
+START_TEST(a_waiting_job_that_gets_a_schedule_does_not_run)
+{
+    submit(
+        apply_manifest("{'children':[{'name':'job','command':['/bin/a'],'restart':'temporary'}]}"));
+    apply_job(_i == 0 ? "/bin/a" : "/bin/b", EVERY_MINUTE);
+    ck_is_idle();
+    ck_assert_int_eq(job()->state, BROOD__CHILD_STATE__SCHEDULED);
+}
+END_TEST
+
+START_TEST(a_revision_is_judged_by_its_runs)
+{
+    apply_job("/bin/a", EVERY_MINUTE);
+    ck_assert(job()->lineage.ran_well);
+    lead_at(MIDNIGHT + MINUTE);
+    end_run(BROOD__CHILD_STATE__FAILED);
+    apply_job("/bin/a", EVERY_MINUTE);
+    ck_assert(!job()->lineage.ran_well);
+    for (unsigned minute = 2; minute < 20; minute++) { /* until the success is no longer kept */
+        lead_at(MIDNIGHT + minute * MINUTE);
+        end_run(minute == 2 ? BROOD__CHILD_STATE__COMPLETED : BROOD__CHILD_STATE__FAILED);
+        ck_assert(job()->lineage.ran_well);
+    }
+}
+END_TEST
+
 START_TEST(a_manifest_prunes_a_scheduled_job)
 {
     apply_job("/bin/a", EVERY_MINUTE);
@@ -413,6 +474,10 @@ TCase *schedule_tests(void)
     tcase_add_test(tests, a_paused_job_skips_due_times_but_can_be_triggered);
     tcase_add_loop_test(tests, a_start_does_not_repeat_the_run_that_was_stopped, 0, 2);
     tcase_add_test(tests, a_new_command_waits_for_the_next_due_time);
+    tcase_add_loop_test(tests, a_run_is_not_retried_with_another_program, 0, 4);
+    tcase_add_test(tests, a_run_without_an_attempt_uses_the_new_spec);
+    tcase_add_loop_test(tests, a_waiting_job_that_gets_a_schedule_does_not_run, 0, 2);
+    tcase_add_test(tests, a_revision_is_judged_by_its_runs);
     tcase_add_test(tests, a_manifest_prunes_a_scheduled_job);
     tcase_add_test(tests, a_job_that_loses_its_schedule_before_any_run_is_started);
     tcase_add_test(tests, other_time_zone_data_does_not_repeat_a_local_time);

@@ -504,8 +504,7 @@ START_TEST(a_clean_leave_starts_nothing_temporary_again)
     command->report->report->has_leaving = command->report->report->leaving = true;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     ck_state("once", FAILED);
-    ck_assert_str_eq(state_child(state, "once")->reason,
-                     "it was stopped where it ran, and it is temporary");
+    ck_assert_str_eq(state_child(state, "once")->reason, "its agent was stopped");
 }
 END_TEST
 

@@ -227,6 +227,22 @@ START_TEST(a_return_to_the_running_spec_adds_no_run)
 }
 END_TEST
 
+START_TEST(a_rollback_restores_a_schedule)
+{
+    DO(apply_manifest("{'supervisor':'db','children':["
+                      "{'name':'job','command':['1'],'schedule':{'cron':'@yearly'}}]}"));
+    DO(apply_manifest("{'supervisor':'db','update':{'on_failure':'rollback'},'children':["
+                      "{'name':'job','restart':'temporary','command':['1']},"
+                      "{'name':'daemon','command':['2']}]}"));
+    if (_i > 0) begin_attempt();
+    if (_i > 1) END(COMPLETED);
+    bring_up("daemon");
+    crash("daemon");
+    ck_assert(job()->spec->scheduled);
+    EXPECT_RUNS(_i == 0 ? "1/stopped" : _i == 1 ? "1/running" : "1/succeeded");
+}
+END_TEST
+
 START_TEST(a_stopped_job_never_counts_as_done)
 {
     DO(migration(1));
@@ -331,6 +347,7 @@ Suite *suite_runs(void)
     tcase_add_test(tests, a_restart_is_another_run);
     tcase_add_loop_test(tests, a_newer_migration_waits_and_an_unchanged_one_is_not_repeated, 0, 2);
     tcase_add_test(tests, a_return_to_the_running_spec_adds_no_run);
+    tcase_add_loop_test(tests, a_rollback_restores_a_schedule, 0, 3);
     tcase_add_loop_test(tests, a_stopped_job_never_counts_as_done, 0, 2);
     tcase_add_test(tests, a_drain_waits_for_a_job);
     tcase_add_test(tests, a_job_that_a_drain_has_stopped_has_failed_even_after_an_undrain);

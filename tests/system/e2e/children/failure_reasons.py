@@ -162,7 +162,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             {"command": ["/bin/sh", "-c", "exit 5"], "restart": "temporary"},
             ("failed",),
             "crash",
-            ("exit code 5, and it is temporary",),
+            ("exit code 5",),
         ),
     }
     fence_me = cluster.put(
@@ -229,7 +229,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     )
     for pid in servers:
         os.kill(pid, signal.SIGCONT)
-    seen("fenced", ("failed",), "fenced", ("stopped when its node's lease ended", "temporary"))
+    seen("fenced", ("failed",), "fenced", ("stopped when its node's lease ended",))
 
     wait_until(
         "the other one's node has said so, too",
@@ -240,7 +240,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     lose_me = cluster.wait_state("lost", "running", seconds=20 * cluster.slow)
     node = lose_me["node"]
     cluster.kill_node(node)
-    seen("lost", ("failed",), "lost", (f"its node '{node}' was lost", "temporary"))
+    seen("lost", ("failed",), "lost", (f"its node '{node}' was lost",))
     table(rows)
     expect(len(rows) >= 15, f"only {len(rows)} failures were shown")
 

@@ -270,7 +270,8 @@ START_TEST(no_fence_token_comes_twice_when_records_are_lost)
     want_up(s, "web epoch=9 incarnation=4"), expect(s, "start web 9.5; report web starting");
     want_up(s, "once epoch=9 incarnation=1 restart=temporary");
     expect(s, "report once stopped ended");
-    expect_reason(s, "once", "stopped as asked (its record was lost, and it is temporary)");
+    expect_reason(s, "once",
+                  "stopped as asked (its record was lost, and a job is not started twice)");
 }
 END_TEST
 
