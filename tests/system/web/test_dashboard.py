@@ -673,6 +673,7 @@ def nothing_was_written_to_the_console(trial):
         "/dash-sleeper/move - Failed to load",
         "/dash-broken - Failed to load",
         "/dash-broken?stale&min_index=",
+        "/dash-cron?stale&min_index=",  # removed while its page is open
         "/dash-web-2?stale&min_index=",  # removed by the lower count
     )
     messages = [

@@ -204,7 +204,7 @@ def a_shell_hears_what_could_come_next(cluster):
     check(cluster, DONE, "run", "web", "--group", "shop", "--", "/bin/sleep", "100000")
     check(cluster, DONE, "run", "db", "--", "/bin/sleep", "100000")
     for words, wanted in (
-        (("re",), ["restart", "register", "rebalance", "reload"]),
+        (("re",), ["restart", "register", "rebalance", "reload", "resume"]),
         (("server", ""), ["check", "recover", "recover-token"]),
         (("server", "check", "--i"), ["--index"]),
         (("logs", "--f"), ["--follow"]),
