@@ -40,7 +40,7 @@ async function signIn() {
   const headers = {};
   for (;;) {
     const response = await fetch(
-        '/v1/tokens/self', {headers, cache: 'no-store', signal: AbortSignal.timeout(10000)});
+        'v1/tokens/self', {headers, cache: 'no-store', signal: AbortSignal.timeout(10000)});
     const body = await response.json();
     if (response.ok && body.rules.length > 0) {
       show(body);

@@ -1,4 +1,5 @@
 // api.js — requests to /v1. A failure is an ApiError that carries the server's problem document.
+// Every URL is relative to the page, so that a reverse proxy can serve it under a sub-path.
 
 import {credentials, signOut} from './access.js';
 import {syncClock} from './format.js';
@@ -119,8 +120,8 @@ export async function readPages(path, each) {
   return first;
 }
 
-export const childPath = (name) => `/v1/children/${encodeURIComponent(name)}`;
-export const servicePath = (name) => `/v1/services/${encodeURIComponent(name)}`;
-export const nodePath = (name) => `/v1/nodes/${encodeURIComponent(name)}`;
+export const childPath = (name) => `v1/children/${encodeURIComponent(name)}`;
+export const servicePath = (name) => `v1/services/${encodeURIComponent(name)}`;
+export const nodePath = (name) => `v1/nodes/${encodeURIComponent(name)}`;
 export const act = (path, body) => request('POST', path, {body, timeoutMs: 15000});
 export const remove = (path) => request('DELETE', path, {timeoutMs: 15000});

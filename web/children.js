@@ -1,7 +1,7 @@
 // children.js — the table of children: search, filters, sorting, and a window of rows, so that
 // 10,000 cost no more than 50.
 
-import {absoluteTime, element, formatAge, formatNumber, reasonOf, setText, stateElement, stateSince} from './format.js';
+import {absoluteTime, element, formatAge, formatNumber, reasonOf, serverUrl, setText, stateElement, stateSince} from './format.js';
 
 const states = [
   'failed', 'lost', 'backoff', 'unknown', 'pending', 'starting', 'stopping', 'running', 'stopped',
@@ -238,7 +238,7 @@ export class ChildrenTable {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No children yet'),
           element('p', {},
               'A child is a process with a name that the cluster keeps running. Start the first one:'),
-          commandLine(`brood run --server ${location.origin} hello -- /bin/sh -c ` +
+          commandLine(`brood run --server ${serverUrl} hello -- /bin/sh -c ` +
               `'while :; do date; sleep 5; done'`));
     } else if (kind === 'unmatched') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No child matches'),

@@ -1,7 +1,7 @@
 // cluster.js — servers, nodes and recent events.
 
 import {may} from './access.js';
-import {absoluteTime, clockTime, element, formatBytes, formatNumber, plural, serviceAddress, setText, stateElement} from './format.js';
+import {absoluteTime, clockTime, element, formatBytes, formatNumber, plural, serverUrl, serviceAddress, setText, stateElement} from './format.js';
 
 const events_shown = 100;
 
@@ -81,7 +81,7 @@ export class ClusterView {
     if (!empty.hidden && !empty.firstChild) {
       empty.append(element('p', {class: 'empty-title'}, 'No nodes yet'),
           element('p', {}, 'Start an agent on each machine:'),
-          this.#actions.commandLine(`brood agent --name n1 --servers ${location.origin} ` +
+          this.#actions.commandLine(`brood agent --name n1 --servers ${serverUrl} ` +
               '--data-dir /var/lib/brood/agent'));
     }
   }

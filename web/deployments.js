@@ -10,7 +10,7 @@ const detailed_max = 5; // each costs a request a second while it is under way
 const in_progress_max = 6; // children that are named
 const refresh_ms = 1000;
 
-const pathOf = (id) => `/v1/deployments/${encodeURIComponent(id)}`;
+const pathOf = (id) => `v1/deployments/${encodeURIComponent(id)}`;
 const isActive = (deployment) => ['running', 'paused'].includes(deployment.state);
 
 const actions = {
@@ -78,7 +78,7 @@ export class DeploymentsView {
 
   async #load() {
     const pages = await Promise.all(['', '&state=running', '&state=paused'].map(
-        (filter) => read(`/v1/deployments?limit=${listed_max}${filter}`)));
+        (filter) => read(`v1/deployments?limit=${listed_max}${filter}`)));
     const byId = new Map(pages.flatMap((page) => page.body.items).map((one) => [one.id, one]));
     const listed = [...byId.values()]
                        .filter((one) => one.total > 0 || one.state !== 'succeeded')

@@ -23,6 +23,9 @@ export function redraw(node, facts, content) {
   node.drawn = text;
 }
 
+// For commands that the user copies. It includes the sub-path of a reverse proxy.
+export const serverUrl = new URL('.', location).href.slice(0, -1);
+
 export const serviceAddress = (name) => `#/children?service=${encodeURIComponent(name)}`;
 
 const numbers = new Intl.NumberFormat('en');

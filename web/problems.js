@@ -1,7 +1,7 @@
 // problems.js — what is not as it should be, in words, worst first, each with the one action that
 // fits. Pure: no page, no requests.
 
-import {describeExit, formatDuration, plural} from './format.js';
+import {describeExit, formatDuration, plural, serverUrl} from './format.js';
 
 const grace_ms = 3000; // a child that is about to be placed is no problem yet
 const starting_max_ms = 60000;
@@ -130,7 +130,7 @@ function nodeProblems(store) {
         drained ? {kind: 'undrain', node: drained.name, label: `Undrain ${drained.name}`} : {
           kind: 'copy',
           label: 'Copy a command',
-          text: `brood agent --name n1 --servers ${location.origin} --data-dir /var/lib/brood/agent`
+          text: `brood agent --name n1 --servers ${serverUrl} --data-dir /var/lib/brood/agent`
         }));
   }
   return found;

@@ -120,7 +120,7 @@ export class Store extends EventTarget {
   async #loadChildren() {
     const seen = new Set();
     this.#removedAt.clear();
-    const page = await readPages('/v1/children', (children) => {
+    const page = await readPages('v1/children', (children) => {
       for (const child of children) {
         const name = child.spec.name;
         seen.add(name);
@@ -176,7 +176,7 @@ export class Store extends EventTarget {
   }
 
   async #poll() {
-    const cluster = await read('/v1/cluster', {timeoutMs: 5000});
+    const cluster = await read('v1/cluster', {timeoutMs: 5000});
     const known = this.cluster?.cluster_id;
     this.cluster = cluster.body;
     // Another cluster at the same address: nothing that is known here holds for it.
@@ -202,10 +202,10 @@ export class Store extends EventTarget {
     this.#listsDue = Date.now() + large_lists_ms; // first: an event may come during the read
     try {
       const nodes = [];
-      await readPages('/v1/nodes', (items) => nodes.push(...items));
+      await readPages('v1/nodes', (items) => nodes.push(...items));
       this.nodes = nodes;
       this.supervisors =
-          (await read('/v1/supervisors?limit=1000', {timeoutMs: 5000})).body.items ?? [];
+          (await read('v1/supervisors?limit=1000', {timeoutMs: 5000})).body.items ?? [];
     } catch (error) {
       this.#listsDue = 0;
       throw error;
@@ -216,7 +216,7 @@ export class Store extends EventTarget {
     this.#servicesStale = false; // first: an event may come during the read
     try {
       const services = [];
-      await readPages('/v1/services', (items) => services.push(...items));
+      await readPages('v1/services', (items) => services.push(...items));
       this.services = new Map(services.map((service) => [service.name, service]));
     } catch (error) {
       this.#servicesStale = true;
@@ -233,7 +233,7 @@ export class Store extends EventTarget {
     const late = setTimeout(() => source.abort(), 8000); // a server that may be behind takes 5 s
     let status = 0;
     try {
-      const response = await send(`/v1/events?after=${this.#index}`,
+      const response = await send(`v1/events?after=${this.#index}`,
           {headers: {Accept: 'text/event-stream'}, signal: source.signal});
       clearTimeout(late);
       status = response.status;
