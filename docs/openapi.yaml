@@ -1,5 +1,14 @@
 # The REST API of brood, served as JSON at /openapi.json. openapi_json.awk defines the YAML subset that this file uses.
 # tests/system/e2e/api/openapi_conformance.py compares all of it with running servers; tests/system/openapi lints it and generates a client from it.
+#
+# Conventions, for the sake of generated clients:
+# - Every integer has "format": "int64". Without it, generators use 32 bits.
+# - In a request schema, `required` lists only what the server requires. In a response schema, it lists every field that is always
+#   present, also if it may be null (`nullable`).
+# - An object X that is both sent and returned has two schemas: X, and StoredX, which is `allOf` X with a longer `required`.
+# - The default of a property is written `x-default`: generators make a property with `default` mandatory, or send it unasked.
+#   Query parameters use `default`.
+# - A response has one schema, never `oneOf`. If a query parameter selects another, `x-schema-with` maps the parameter to it.
 openapi: "3.0.3"
 info:
   title: brood
@@ -290,7 +299,7 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for the whole group"
-          schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -324,7 +333,7 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for the whole group"
-          schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -368,7 +377,7 @@ paths:
       responses:
         "200":
           description: "Updated or unchanged. With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Supervisor"}, {"$ref": "#/components/schemas/Step"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
@@ -477,11 +486,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       requestBody:
         required: true
         content:
@@ -527,11 +536,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       requestBody:
         required: true
         content:
@@ -541,7 +550,7 @@ paths:
       responses:
         "200":
           description: "Updated or unchanged; compare the generation. With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Child"}, {"$ref": "#/components/schemas/PlanStep"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/PlanStep"}}}}
         "201":
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
@@ -579,7 +588,7 @@ paths:
       responses:
         "200":
           description: "The child, with all defaults filled in"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Child"}, {"$ref": "#/components/schemas/Placing"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"explain": {"$ref": "#/components/schemas/Placing"}}}}
         "304": {"$ref": "#/components/responses/NotModified"}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -605,11 +614,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       responses:
         "200":
           description: "With `dry_run`: the plan"
@@ -707,11 +716,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       responses:
         "200":
           description: "The child"
@@ -746,11 +755,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       responses:
         "200":
           description: "The child"
@@ -785,11 +794,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       responses:
         "200":
           description: "The child"
@@ -825,11 +834,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
       requestBody:
         required: false
         content:
@@ -935,7 +944,7 @@ paths:
       responses:
         "200":
           description: "The child. With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Child"}, {"$ref": "#/components/schemas/PlanStep"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/PlanStep"}}}}
         "201":
           description: "Created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
@@ -963,11 +972,11 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "run", "in": "query", "description": "Respond with this one alone", "schema": {"type": "integer", "minimum": 1}}
+        - {"name": "run", "in": "query", "description": "Respond with this one alone", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
           description: "Newest first"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/RunList"}, {"$ref": "#/components/schemas/Run"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RunList"}, "x-schema-with": {"run": {"$ref": "#/components/schemas/Run"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -1130,7 +1139,7 @@ paths:
         - name: tail
           in: query
           description: "Start this many lines before the end"
-          schema: {"type": "integer", "minimum": 0}
+          schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: follow
           in: query
           description: "Stream new output until the child is removed or, with `epoch`, until that epoch ends"
@@ -1138,7 +1147,7 @@ paths:
         - name: epoch
           in: query
           description: "Only this epoch’s output, from the node that ran it; 404 if that node has none"
-          schema: {"type": "integer", "minimum": 0}
+          schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: timestamps
           in: query
           description: "Prefix each line with the time its first byte arrived: `2026-12-21T05:30:00.123Z`"
@@ -1183,11 +1192,11 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "generation", "in": "query", "description": "Answer with this one alone", "schema": {"type": "integer", "minimum": 1}}
+        - {"name": "generation", "in": "query", "description": "Answer with this one alone", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
           description: "Newest first"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/GenerationList"}, {"$ref": "#/components/schemas/Generation"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/GenerationList"}, "x-schema-with": {"generation": {"$ref": "#/components/schemas/Generation"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -1212,11 +1221,11 @@ paths:
         - name: after
           in: query
           description: "Only events after this index"
-          schema: {"type": "integer", "minimum": 0}
+          schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: limit
           in: query
           description: "Return at most this many of the newest events (default 100)"
-          schema: {"type": "integer", "minimum": 1, "maximum": 1000}
+          schema: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000}
       responses:
         "200":
           description: "Events"
@@ -1354,11 +1363,11 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "generation", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "minimum": 1}}
+        - {"name": "generation", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
           description: "Newest first"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/GenerationList"}, {"$ref": "#/components/schemas/Generation"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/GenerationList"}, "x-schema-with": {"generation": {"$ref": "#/components/schemas/Generation"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -1591,11 +1600,11 @@ paths:
         - name: timeout_ms
           in: query
           description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - name: stable_ms
           in: query
           description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 0), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "minimum": 0, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
         - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
@@ -1633,7 +1642,7 @@ paths:
       responses:
         "200":
           description: "Refreshed, or changed. With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Name"}, {"$ref": "#/components/schemas/Step"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Registered"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}}}
@@ -1738,7 +1747,7 @@ paths:
         - name: timeout_ms
           in: query
           description: "How long to wait for space in the child’s socket"
-          schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1751,7 +1760,7 @@ paths:
       responses:
         "202":
           description: "Written to the child’s socket"
-          content: {"application/json": {"schema": {"type": "object", "properties": {"name": {"type": "string"}}}}}
+          content: {"application/json": {"schema": {"type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -1782,7 +1791,7 @@ paths:
         - name: timeout_ms
           in: query
           description: "How long to wait for the reply"
-          schema: {"type": "integer", "default": 5000, "minimum": 1, "maximum": 600000}
+          schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1828,12 +1837,12 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
         - {"name": "wait", "in": "query", "description": "Answer when the deployment is no longer running. Unless it has succeeded, the answer is 409 with the member `deployment`; also after timeout_ms", "schema": {"type": "string", "enum": ["running"]}}
-        - {"name": "timeout_ms", "in": "query", "description": "Timeout for `wait` (default 300000)", "schema": {"type": "integer", "minimum": 0, "maximum": 600000}}
-        - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "minimum": 0, "maximum": 86400000}}
+        - {"name": "timeout_ms", "in": "query", "description": "Timeout for `wait` (default 300000)", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}}
+        - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
         - name: if_index
           in: query
           description: "Reject the request if specs have changed after this index"
-          schema: {"type": "integer", "minimum": 0}
+          schema: {"type": "integer", "format": "int64", "minimum": 0}
       requestBody:
         required: true
         content:
@@ -2137,7 +2146,7 @@ paths:
       responses:
         "200":
           description: "The cluster had it. With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/BlobRecord"}, {"$ref": "#/components/schemas/Step"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobRecord"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Stored"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobRecord"}}}
@@ -2216,9 +2225,9 @@ paths:
       description: "Sent by the leader during a push."
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
-        - {"name": "size_bytes", "in": "query", "description": "Of the file", "schema": {"type": "integer"}, "example": 21}
-        - {"name": "from", "in": "query", "description": "The id of the server to ask first", "schema": {"type": "integer"}}
-        - {"name": "asked_index", "in": "query", "description": "The revision at which the push began", "schema": {"type": "integer"}}
+        - {"name": "size_bytes", "in": "query", "description": "Of the file", "schema": {"type": "integer", "format": "int64"}, "example": 21}
+        - {"name": "from", "in": "query", "description": "The id of the server to ask first", "schema": {"type": "integer", "format": "int64"}}
+        - {"name": "asked_index", "in": "query", "description": "The revision at which the push began", "schema": {"type": "integer", "format": "int64"}}
       responses:
         "204":
           description: "It is on this server's disk"
@@ -2934,7 +2943,7 @@ paths:
         - name: after
           in: query
           description: "Only events after this index (default: all retained events). 409 `ahead` if it is above the current index; 503 `unavailable` from a follower that has not reached it"
-          schema: {"type": "integer", "minimum": 0}
+          schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: topic
           in: query
           description: "Comma-separated topics: child, service, node, cluster, supervisor, deployment, name, token, blob"
@@ -3069,17 +3078,17 @@ components:
       name: min_index
       in: query
       description: "Wait until the server has at least this revision, to read your own writes on a follower; 504 if that takes longer than wait_ms"
-      schema: {"type": "integer", "minimum": 0}
+      schema: {"type": "integer", "format": "int64", "minimum": 0}
     index:
       name: index
       in: query
       description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older copy (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. 503 `unavailable` from a follower that has not reached it"
-      schema: {"type": "integer", "minimum": 0}
+      schema: {"type": "integer", "format": "int64", "minimum": 0}
     wait_ms:
       name: wait_ms
       in: query
       description: "Maximum time to block (default 30000). More than 600000 counts as 600000. The server adds up to 1/16 of it"
-      schema: {"type": "integer", "minimum": 0}
+      schema: {"type": "integer", "format": "int64", "minimum": 0}
     redirect:
       name: redirect
       in: query
@@ -3099,7 +3108,7 @@ components:
       name: limit
       in: query
       description: "Maximum number of items"
-      schema: {"type": "integer", "minimum": 1, "maximum": 1000, "default": 100}
+      schema: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "default": 100}
     cursor:
       name: cursor
       in: query
@@ -3169,7 +3178,7 @@ components:
       properties:
         type: {"type": "string", "description": "A URN"}
         title: {"type": "string"}
-        status: {"type": "integer"}
+        status: {"type": "integer", "format": "int64"}
         detail: {"type": "string", "description": "A human-readable explanation"}
         code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter"}
@@ -3179,7 +3188,7 @@ components:
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
         node: {"$ref": "#/components/schemas/Node"}
         service: {"$ref": "#/components/schemas/Service"}
-        oldest_index: {"type": "integer"}
+        oldest_index: {"type": "integer", "format": "int64"}
         name: {"$ref": "#/components/schemas/Name"}
         deployment: {"$ref": "#/components/schemas/Deployment"}
     Reply:
@@ -3191,7 +3200,7 @@ components:
         body: {"description": "If the status is ok: the child’s reply"}
         code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return"}
         detail: {"type": "string", "description": "A human-readable explanation"}
-        ms: {"type": "integer", "description": "Duration of the call"}
+        ms: {"type": "integer", "format": "int64", "description": "Duration of the call"}
     Replies:
       type: object
       required: ["replies"]
@@ -3201,7 +3210,7 @@ components:
       type: object
       required: ["count", "failed"]
       properties:
-        count: {"type": "integer", "description": "Number of members whose socket received the message"}
+        count: {"type": "integer", "format": "int64", "description": "Number of members whose socket received the message"}
         failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
     ChildState:
       type: string
@@ -3213,86 +3222,316 @@ components:
       additionalProperties: false
       properties:
         command: {"type": "array", "description": "${MAINPID} is the main process", "minItems": 1, "items": {"type": "string"}, "example": ["/usr/sbin/nginx", "-t"]}
-        timeout_ms: {"type": "integer", "minimum": 1, "maximum": 86400000, "default": 90000}
-        ignore_failure: {"type": "boolean", "description": "Go on if it fails", "default": false}
-        privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "default": "user"}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000}
+        ignore_failure: {"type": "boolean", "description": "Go on if it fails", "x-default": false}
+        privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "x-default": "user"}
     ChildSpec:
       type: object
       description: "The name is required too, unless the path has it"
       required: ["command"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$"}
-        supervisor: {"type": "string", "default": "default"}
+        supervisor: {"type": "string", "x-default": "default"}
         owner: {"type": "string", "description": "Whose manifest it belongs to", "nullable": true}
         service: {"type": "string", "description": "Set by the servers, in the spec of a service and of its replicas", "nullable": true, "readOnly": true}
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"type": "object", "additionalProperties": false, "properties": {"set": {"type": "boolean"}, "set_at": {"type": "string", "format": "date-time", "nullable": true}, "sealed_with": {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}}}]}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         cwd: {"type": "string", "nullable": true}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
-        umask: {"type": "string", "default": "0022"}
+        umask: {"type": "string", "x-default": "0022"}
         env_files: {"type": "array", "description": "Absolute paths, read on the node; they override env. With `-` in front, a file may be missing", "maxItems": 32, "items": {"type": "string"}}
-        directories: {"type": "array", "description": "Made before each start, for the child’s user", "maxItems": 32, "items": {"type": "object", "required": ["path"], "additionalProperties": false, "properties": {"type": {"type": "string", "description": "Below /run, /var/lib, /var/cache, /var/log or /etc", "enum": ["runtime", "state", "cache", "logs", "configuration"], "default": "runtime"}, "path": {"type": "string", "description": "Relative", "example": "redis"}, "mode": {"type": "string", "default": "0755"}, "preserve": {"type": "boolean", "description": "Keep a runtime directory after the end", "default": false}}}}
-        process: {"type": "object", "description": "Attributes of the child’s processes", "nullable": true, "additionalProperties": false, "properties": {"expand_variables": {"type": "boolean", "description": "Replace $X and ${X} in commands on the node, as systemd does", "default": false}, "forking": {"type": "boolean", "description": "The command exits and leaves a daemon", "default": false}, "pid_file": {"type": "string", "description": "Names that daemon", "nullable": true}, "accept_main_pid": {"type": "boolean", "description": "MAINPID= on NOTIFY_SOCKET names a new main process", "default": false}, "privileges": {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "default": "user"}, "supplementary_groups": {"type": "array", "description": "Names or numbers", "maxItems": 32, "items": {"type": "string"}}, "ambient_capabilities": {"type": "array", "description": "Such as CAP_NET_BIND_SERVICE", "maxItems": 32, "items": {"type": "string"}}, "nice": {"type": "integer", "minimum": -20, "maximum": 19, "default": 0}, "oom_score_adjust": {"type": "integer", "minimum": -1000, "maximum": 1000, "default": 0}, "rlimits": {"type": "object", "description": "A resource of prlimit(1) → LIMIT or SOFT:HARD, lowered to what the node allows", "additionalProperties": {"type": "string"}, "example": {"core": "0:infinity"}}}}
-        sandbox: {"type": "object", "description": "Confinement of the child’s processes", "nullable": true, "additionalProperties": false, "properties": {"no_new_privileges": {"type": "boolean", "description": "Ignore set-user-ID bits and file capabilities", "default": false}, "private_tmp": {"type": "boolean", "description": "An empty /tmp and /var/tmp", "default": false}, "read_only": {"type": "array", "description": "Absolute paths", "maxItems": 32, "items": {"type": "string"}}, "writable": {"type": "array", "description": "Exceptions to read_only", "maxItems": 32, "items": {"type": "string"}}}}
-        hooks: {"type": "object", "description": "Each list runs in order, up to the first failure", "nullable": true, "additionalProperties": false, "properties": {"before_start": {"type": "array", "description": "A failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "after_start": {"type": "array", "description": "Once ready has passed; a failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "stop": {"type": "array", "description": "Before stop_signal, within shutdown_ms", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "after_stop": {"type": "array", "description": "When all other processes are gone", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}}}
-        reload: {"type": "object", "description": "How the child is reloaded", "nullable": true, "additionalProperties": false, "properties": {"commands": {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}, "signal": {"type": "string", "description": "Then sent to the main process", "nullable": true}, "config_version": {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}}}
-        stop_mode: {"type": "string", "description": "Who gets stop_signal first", "enum": ["main", "all"], "default": "main"}
-        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "default": "permanent"}
-        schedule: {"type": "object", "nullable": true, "additionalProperties": false, "description": "Makes the child a job that runs at these times (docs/schedules.md). It has either cron or every_ms", "properties": {"cron": {"type": "string", "nullable": true, "description": "Five fields such as `30 2 * * *`, or a name such as @daily"}, "every_ms": {"type": "integer", "nullable": true, "description": "It is due at each multiple of this since 1970", "minimum": 1000, "maximum": 31622400000}, "time_zone": {"type": "string", "description": "Of cron", "default": "UTC"}, "overlap": {"type": "string", "description": "What happens at a due time while the previous run has not ended", "enum": ["skip", "queue", "replace"], "default": "skip"}, "missed": {"type": "string", "description": "What happens to due times that have passed without a leader", "enum": ["run_once", "skip"], "default": "run_once"}, "missed_deadline_ms": {"type": "integer", "description": "How late a run may be started", "minimum": 1000, "maximum": 31622400000, "default": 86400000}}}
-        success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer"}}
+        directories: {"type": "array", "description": "Made before each start, for the child’s user", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}}
+        process: {"$ref": "#/components/schemas/ProcessSpec"}
+        sandbox: {"$ref": "#/components/schemas/Sandbox"}
+        hooks: {"$ref": "#/components/schemas/Hooks"}
+        reload: {"$ref": "#/components/schemas/ReloadSpec"}
+        stop_mode: {"type": "string", "description": "Who gets stop_signal first", "enum": ["main", "all"], "x-default": "main"}
+        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent"}
+        schedule: {"$ref": "#/components/schemas/Schedule"}
+        success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer", "format": "int64"}}
         success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
-        shutdown_ms: {"type": "integer", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "default": 5000}
-        stop_signal: {"type": "string", "default": "SIGTERM"}
-        stop_delay_ms: {"type": "integer", "description": "How long a ready child keeps running after it has left discovery, before its stop hooks and stop_signal. Not after a failed check or at the end of the lease; a drain’s deadline shortens it", "minimum": 0, "default": 0}
-        backoff: {"type": "object", "properties": {"initial_ms": {"type": "integer"}, "factor": {"type": "number"}, "max_ms": {"type": "integer"}, "jitter": {"type": "number"}, "reset_after_ms": {"type": "integer"}, "min_ms": {"type": "integer", "description": "Every restart waits at least this long, even the first one and one after a clean exit"}}}
-        restart_limit: {"type": "object", "description": "The child moves to another node after more restarts than this within the window", "properties": {"max": {"type": "integer"}, "within_ms": {"type": "integer"}}}
-        ready: {"type": "object", "description": "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies", "properties": {"type": {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}, "timeout_ms": {"type": "integer", "default": 30000}, "stable_ms": {"type": "integer", "default": 0}, "port": {"description": "A label from ports, or a port number. The listening process must belong to the child", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer"}]}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "host": {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}}}
-        health: {"type": "object", "nullable": true, "description": "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures", "properties": {"type": {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "default": "http"}, "port": {"description": "Same as in ready", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer"}]}, "path": {"type": "string", "default": "/"}, "command": {"type": "array", "items": {"type": "string"}}, "interval_ms": {"type": "integer", "default": 5000}, "timeout_ms": {"type": "integer", "default": 1000}, "failures": {"type": "integer", "default": 3}, "start_period_ms": {"type": "integer", "description": "Failures do not count for this long after the start, or until the first check passes", "default": 0}, "host": {"type": "string", "nullable": true, "description": "Same as in ready"}}}
-        ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer"}}
+        shutdown_ms: {"type": "integer", "format": "int64", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "x-default": 5000}
+        stop_signal: {"type": "string", "x-default": "SIGTERM"}
+        stop_delay_ms: {"type": "integer", "format": "int64", "description": "How long a ready child keeps running after it has left discovery, before its stop hooks and stop_signal. Not after a failed check or at the end of the lease; a drain’s deadline shortens it", "minimum": 0, "x-default": 0}
+        backoff: {"$ref": "#/components/schemas/Backoff"}
+        restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
+        ready: {"$ref": "#/components/schemas/ReadyCheck"}
+        health: {"$ref": "#/components/schemas/HealthCheck"}
+        ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer", "format": "int64"}}
         groups: {"type": "array", "items": {"type": "string"}}
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        placement: {"type": "object", "properties": {"same_node_as": {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}, "require": {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}, "prefer": {"type": "array", "items": {"type": "string"}}, "apart_from": {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}, "bind_to_data": {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/data.md). null: true if it has a `state` directory"}, "strategy": {"type": "string", "enum": ["spread", "ring", "binpack"]}}}
-        partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "default": "fence"}
-        retain_ms: {"type": "integer", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. An apply stores null instead, because the next apply would run an expired job again"}
-        time_limit_ms: {"type": "integer", "nullable": true, "description": "Of a temporary child: an attempt that takes longer is stopped, and has failed"}
-        retries: {"type": "integer", "description": "Further starts after consecutive failures, at most 100; then the child has failed. null: 0 for a temporary child, and no limit for others", "nullable": true}
-        keep_runs: {"type": "integer", "description": "How many ended runs are remembered, 1 to 1000", "default": 10}
-        channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "default": false}
-        handoff_timeout_ms: {"type": "integer", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "default": 5000}
-        limits: {"type": "object", "nullable": true, "description": "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force", "properties": {"memory_bytes": {"type": "integer", "minimum": 1048576, "nullable": true}, "cpu_millis": {"type": "integer", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000, "nullable": true}, "pids": {"type": "integer", "description": "Processes and threads", "minimum": 1, "maximum": 4194304, "nullable": true}, "nofile": {"type": "integer", "minimum": 16, "nullable": true}}}
-        logs: {"type": "object", "properties": {"max_bytes": {"type": "integer"}, "keep": {"type": "integer"}}}
+        placement: {"$ref": "#/components/schemas/Placement"}
+        partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "x-default": "fence"}
+        retain_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. An apply stores null instead, because the next apply would run an expired job again"}
+        time_limit_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a temporary child: an attempt that takes longer is stopped, and has failed"}
+        retries: {"type": "integer", "format": "int64", "description": "Further starts after consecutive failures, at most 100; then the child has failed. null: 0 for a temporary child, and no limit for others", "nullable": true}
+        keep_runs: {"type": "integer", "format": "int64", "description": "How many ended runs are remembered, 1 to 1000", "x-default": 10}
+        channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "x-default": false}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "x-default": 5000}
+        limits: {"$ref": "#/components/schemas/Limits"}
+        logs: {"$ref": "#/components/schemas/LogLimits"}
+    SecretState:
+      type: object
+      additionalProperties: false
+      properties:
+        set: {"type": "boolean"}
+        set_at: {"type": "string", "format": "date-time", "nullable": true}
+        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}
+    ManagedDirectory:
+      type: object
+      required: ["path"]
+      additionalProperties: false
+      properties:
+        type: {"type": "string", "description": "Below /run, /var/lib, /var/cache, /var/log or /etc", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime"}
+        path: {"type": "string", "description": "Relative", "example": "redis"}
+        mode: {"type": "string", "x-default": "0755"}
+        preserve: {"type": "boolean", "description": "Keep a runtime directory after the end", "x-default": false}
+    ProcessSpec:
+      type: object
+      description: "Attributes of the child’s processes"
+      nullable: true
+      additionalProperties: false
+      properties:
+        expand_variables: {"type": "boolean", "description": "Replace $X and ${X} in commands on the node, as systemd does", "x-default": false}
+        forking: {"type": "boolean", "description": "The command exits and leaves a daemon", "x-default": false}
+        pid_file: {"type": "string", "description": "Names that daemon", "nullable": true}
+        accept_main_pid: {"type": "boolean", "description": "MAINPID= on NOTIFY_SOCKET names a new main process", "x-default": false}
+        privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "x-default": "user"}
+        supplementary_groups: {"type": "array", "description": "Names or numbers", "maxItems": 32, "items": {"type": "string"}}
+        ambient_capabilities: {"type": "array", "description": "Such as CAP_NET_BIND_SERVICE", "maxItems": 32, "items": {"type": "string"}}
+        nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "x-default": 0}
+        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0}
+        rlimits: {"type": "object", "description": "A resource of prlimit(1) → LIMIT or SOFT:HARD, lowered to what the node allows", "additionalProperties": {"type": "string"}, "example": {"core": "0:infinity"}}
+    Sandbox:
+      type: object
+      description: "Confinement of the child’s processes"
+      nullable: true
+      additionalProperties: false
+      properties:
+        no_new_privileges: {"type": "boolean", "description": "Ignore set-user-ID bits and file capabilities", "x-default": false}
+        private_tmp: {"type": "boolean", "description": "An empty /tmp and /var/tmp", "x-default": false}
+        read_only: {"type": "array", "description": "Absolute paths", "maxItems": 32, "items": {"type": "string"}}
+        writable: {"type": "array", "description": "Exceptions to read_only", "maxItems": 32, "items": {"type": "string"}}
+    Hooks:
+      type: object
+      description: "Each list runs in order, up to the first failure"
+      nullable: true
+      additionalProperties: false
+      properties:
+        before_start: {"type": "array", "description": "A failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        after_start: {"type": "array", "description": "Once ready has passed; a failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        stop: {"type": "array", "description": "Before stop_signal, within shutdown_ms", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        after_stop: {"type": "array", "description": "When all other processes are gone", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+    ReloadSpec:
+      type: object
+      description: "How the child is reloaded"
+      nullable: true
+      additionalProperties: false
+      properties:
+        commands: {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        signal: {"type": "string", "description": "Then sent to the main process", "nullable": true}
+        config_version: {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}
+    Schedule:
+      type: object
+      nullable: true
+      additionalProperties: false
+      description: "Makes the child a job that runs at these times (docs/schedules.md). It has either cron or every_ms"
+      properties:
+        cron: {"type": "string", "nullable": true, "description": "Five fields such as `30 2 * * *`, or a name such as @daily"}
+        every_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "It is due at each multiple of this since 1970", "minimum": 1000, "maximum": 31622400000}
+        time_zone: {"type": "string", "description": "Of cron", "x-default": "UTC"}
+        overlap: {"type": "string", "description": "What happens at a due time while the previous run has not ended", "enum": ["skip", "queue", "replace"], "x-default": "skip"}
+        missed: {"type": "string", "description": "What happens to due times that have passed without a leader", "enum": ["run_once", "skip"], "x-default": "run_once"}
+        missed_deadline_ms: {"type": "integer", "format": "int64", "description": "How late a run may be started", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000}
+    Backoff:
+      type: object
+      properties:
+        initial_ms: {"type": "integer", "format": "int64"}
+        factor: {"type": "number"}
+        max_ms: {"type": "integer", "format": "int64"}
+        jitter: {"type": "number"}
+        reset_after_ms: {"type": "integer", "format": "int64"}
+        min_ms: {"type": "integer", "format": "int64", "description": "Every restart waits at least this long, even the first one and one after a clean exit"}
+    RestartLimit:
+      type: object
+      description: "The child moves to another node after more restarts than this within the window"
+      properties:
+        max: {"type": "integer", "format": "int64"}
+        within_ms: {"type": "integer", "format": "int64"}
+    ReadyCheck:
+      type: object
+      description: "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies"
+      properties:
+        type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}
+        timeout_ms: {"type": "integer", "format": "int64", "x-default": 30000}
+        stable_ms: {"type": "integer", "format": "int64", "x-default": 0}
+        port: {"description": "A label from ports, or a port number. The listening process must belong to the child", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
+        path: {"type": "string", "x-default": "/"}
+        command: {"type": "array", "items": {"type": "string"}}
+        host: {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}
+    HealthCheck:
+      type: object
+      nullable: true
+      description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures"
+      properties:
+        type: {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "x-default": "http"}
+        port: {"description": "Same as in ready", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
+        path: {"type": "string", "x-default": "/"}
+        command: {"type": "array", "items": {"type": "string"}}
+        interval_ms: {"type": "integer", "format": "int64", "x-default": 5000}
+        timeout_ms: {"type": "integer", "format": "int64", "x-default": 1000}
+        failures: {"type": "integer", "format": "int64", "x-default": 3}
+        start_period_ms: {"type": "integer", "format": "int64", "description": "Failures do not count for this long after the start, or until the first check passes", "x-default": 0}
+        host: {"type": "string", "nullable": true, "description": "Same as in ready"}
+    Placement:
+      type: object
+      properties:
+        same_node_as: {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}
+        require: {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}
+        prefer: {"type": "array", "items": {"type": "string"}}
+        apart_from: {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/data.md). null: true if it has a `state` directory"}
+        strategy: {"type": "string", "enum": ["spread", "ring", "binpack"]}
+    Limits:
+      type: object
+      nullable: true
+      description: "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force"
+      properties:
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "nullable": true}
+        cpu_millis: {"type": "integer", "format": "int64", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000, "nullable": true}
+        pids: {"type": "integer", "format": "int64", "description": "Processes and threads", "minimum": 1, "maximum": 4194304, "nullable": true}
+        nofile: {"type": "integer", "format": "int64", "minimum": 16, "nullable": true}
+    LogLimits:
+      type: object
+      properties:
+        max_bytes: {"type": "integer", "format": "int64"}
+        keep: {"type": "integer", "format": "int64"}
+    StoredChildSpec:
+      required: ["name", "supervisor", "owner", "service", "description", "command", "env", "secrets", "cwd", "artifacts", "user", "umask", "env_files", "directories", "process", "sandbox", "hooks", "reload", "stop_mode", "restart", "schedule", "success_exit_codes", "success_signals", "shutdown_ms", "stop_signal", "stop_delay_ms", "backoff", "restart_limit", "ready", "health", "ports", "groups", "meta", "placement", "partition", "retain_ms", "time_limit_ms", "retries", "keep_runs", "channel", "handoff_timeout_ms", "limits", "logs"]
+      allOf:
+        - {"$ref": "#/components/schemas/ChildSpec"}
+        - type: object
+          properties:
+            secrets: {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}}
+            artifacts: {"type": "array", "items": {"$ref": "#/components/schemas/StoredArtifact"}}
+            directories: {"type": "array", "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}}
+            process: {"$ref": "#/components/schemas/StoredProcessSpec"}
+            sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
+            hooks: {"$ref": "#/components/schemas/StoredHooks"}
+            reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
+            schedule: {"$ref": "#/components/schemas/StoredSchedule"}
+            backoff: {"$ref": "#/components/schemas/StoredBackoff"}
+            restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
+            ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
+            health: {"$ref": "#/components/schemas/StoredHealthCheck"}
+            placement: {"$ref": "#/components/schemas/StoredPlacement"}
+            limits: {"$ref": "#/components/schemas/StoredLimits"}
+            logs: {"$ref": "#/components/schemas/StoredLogLimits"}
+    StoredSecretState:
+      required: ["set", "set_at", "sealed_with"]
+      allOf: [{"$ref": "#/components/schemas/SecretState"}]
+    StoredArtifact:
+      required: ["url", "blob", "sha256", "text", "unpack", "to"]
+      allOf: [{"$ref": "#/components/schemas/Artifact"}]
+    StoredManagedDirectory:
+      required: ["type", "path", "mode", "preserve"]
+      allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
+    StoredProcessSpec:
+      type: object
+      nullable: true
+      required: ["expand_variables", "forking", "pid_file", "accept_main_pid", "privileges", "supplementary_groups", "ambient_capabilities", "nice", "oom_score_adjust", "rlimits"]
+      allOf: [{"$ref": "#/components/schemas/ProcessSpec"}]
+    StoredSandbox:
+      type: object
+      nullable: true
+      required: ["no_new_privileges", "private_tmp", "read_only", "writable"]
+      allOf: [{"$ref": "#/components/schemas/Sandbox"}]
+    StoredHooks:
+      type: object
+      nullable: true
+      required: ["before_start", "after_start", "stop", "after_stop"]
+      allOf:
+        - {"$ref": "#/components/schemas/Hooks"}
+        - type: object
+          properties:
+            before_start: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
+            after_start: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
+            stop: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
+            after_stop: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
+    StoredHook:
+      required: ["command", "timeout_ms", "ignore_failure", "privileges"]
+      allOf: [{"$ref": "#/components/schemas/Hook"}]
+    StoredReloadSpec:
+      type: object
+      nullable: true
+      required: ["commands", "signal", "config_version"]
+      allOf:
+        - {"$ref": "#/components/schemas/ReloadSpec"}
+        - type: object
+          properties:
+            commands: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
+    StoredSchedule:
+      type: object
+      nullable: true
+      required: ["cron", "every_ms", "time_zone", "overlap", "missed", "missed_deadline_ms"]
+      allOf: [{"$ref": "#/components/schemas/Schedule"}]
+    StoredBackoff:
+      required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
+      allOf: [{"$ref": "#/components/schemas/Backoff"}]
+    StoredRestartLimit:
+      required: ["max", "within_ms"]
+      allOf: [{"$ref": "#/components/schemas/RestartLimit"}]
+    StoredReadyCheck:
+      required: ["type", "timeout_ms", "stable_ms", "port", "path", "command", "host"]
+      allOf: [{"$ref": "#/components/schemas/ReadyCheck"}]
+    StoredHealthCheck:
+      type: object
+      nullable: true
+      required: ["type", "port", "path", "command", "interval_ms", "timeout_ms", "failures", "start_period_ms", "host"]
+      allOf: [{"$ref": "#/components/schemas/HealthCheck"}]
+    StoredPlacement:
+      required: ["same_node_as", "require", "prefer", "apart_from", "bind_to_data", "strategy"]
+      allOf: [{"$ref": "#/components/schemas/Placement"}]
+    StoredLimits:
+      type: object
+      nullable: true
+      required: ["memory_bytes", "cpu_millis", "pids", "nofile"]
+      allOf: [{"$ref": "#/components/schemas/Limits"}]
+    StoredLogLimits:
+      required: ["max_bytes", "keep"]
+      allOf: [{"$ref": "#/components/schemas/LogLimits"}]
     Child:
       type: object
       required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision", "run", "failed_run", "succeeded_at"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
-        spec: {"$ref": "#/components/schemas/ChildSpec"}
-        generation: {"type": "integer"}
-        revision: {"type": "integer", "description": "For a replica: the revision of its service that it has", "nullable": true}
-        running_generation: {"type": "integer", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts, or until the job has finished"}
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
+        generation: {"type": "integer", "format": "int64"}
+        revision: {"type": "integer", "format": "int64", "description": "For a replica: the revision of its service that it has", "nullable": true}
+        running_generation: {"type": "integer", "format": "int64", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts, or until the job has finished"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         state: {"$ref": "#/components/schemas/ChildState"}
         reason: {"type": "string", "description": "Why it is not running"}
         node: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "description": "Increases with each placement", "nullable": true}
-        incarnation: {"type": "integer", "description": "Counts the starts within one epoch", "nullable": true}
-        fence: {"type": "integer", "description": "The fencing token, for external resources: epoch · 65536 + incarnation", "nullable": true}
-        pid: {"type": "integer", "nullable": true}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}
+        epoch: {"type": "integer", "format": "int64", "description": "Increases with each placement", "nullable": true}
+        incarnation: {"type": "integer", "format": "int64", "description": "Counts the starts within one epoch", "nullable": true}
+        fence: {"type": "integer", "format": "int64", "description": "The fencing token, for external resources: epoch · 65536 + incarnation", "nullable": true}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64"}}
         address: {"type": "string", "nullable": true}
-        restarts: {"type": "integer"}
-        last_exit: {"type": "object", "nullable": true, "properties": {"code": {"type": "integer", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
+        restarts: {"type": "integer", "format": "int64"}
+        last_exit: {"type": "object", "nullable": true, "required": ["code", "signal", "oom", "at"], "properties": {"code": {"type": "integer", "format": "int64", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
         started_at: {"type": "string", "nullable": true, "format": "date-time"}
         restart_at: {"type": "string", "nullable": true, "format": "date-time"}
         ready: {"type": "boolean"}
         status_text: {"type": "string", "description": "The text that the child sent as STATUS= to NOTIFY_SOCKET"}
         containment: {"type": "string", "nullable": true, "enum": ["cgroup", "weak", null]}
-        create_index: {"type": "integer"}
-        modify_index: {"type": "integer"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
         limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
         failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
@@ -3301,14 +3540,14 @@ components:
         run: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest run that was not skipped or missed"}
         failed_run: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest failed run of a job, until a later one succeeds or it is dismissed"}
         succeeded_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When a run last succeeded"}
-        binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "It should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
-        schedule: {"type": "object", "nullable": true, "description": "The progress of its schedule; null if it has none", "properties": {"next_due_at": {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it"}, "last_due_at": {"type": "string", "format": "date-time", "nullable": true}, "paused": {"type": "boolean"}, "error": {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times"}, "started": {"type": "integer", "description": "Due times that have started a run"}, "skipped": {"type": "integer"}, "missed": {"type": "integer"}}}
+        binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "required": ["node", "waits", "rebind"], "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "It should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
+        schedule: {"type": "object", "nullable": true, "description": "The progress of its schedule; null if it has none", "required": ["next_due_at", "last_due_at", "paused", "error", "started", "skipped", "missed"], "properties": {"next_due_at": {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it"}, "last_due_at": {"type": "string", "format": "date-time", "nullable": true}, "paused": {"type": "boolean"}, "error": {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times"}, "started": {"type": "integer", "format": "int64", "description": "Due times that have started a run"}, "skipped": {"type": "integer", "format": "int64"}, "missed": {"type": "integer", "format": "int64"}}}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is not heard"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
         handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
         handoff_reason: {"type": "string", "description": "Why the child stayed despite a move, or did not get its state", "nullable": true}
-        reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "properties": {"index": {"type": "integer"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
+        reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "required": ["index", "state", "reason"], "properties": {"index": {"type": "integer", "format": "int64"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
     Name:
       type: object
       required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "external"]
@@ -3316,14 +3555,14 @@ components:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
         address: {"type": "string", "nullable": true}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}
-        epoch: {"type": "integer", "nullable": true}
-        fence: {"type": "integer", "nullable": true}
-        pid: {"type": "integer", "nullable": true}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64"}}
+        epoch: {"type": "integer", "format": "int64", "nullable": true}
+        fence: {"type": "integer", "format": "int64", "nullable": true}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
         state: {"allOf": [{"$ref": "#/components/schemas/ChildState"}], "description": "Always `running` for an external name; brood does not check it"}
         ready: {"type": "boolean"}
         meta: {"type": "object", "description": "Map of strings, from the spec or the registration", "additionalProperties": {"type": "string"}}
-        ttl_ms: {"type": "integer", "description": "For external names only", "nullable": true}
+        ttl_ms: {"type": "integer", "format": "int64", "description": "For external names only", "nullable": true}
         service: {"type": "string", "description": "For a replica: its service", "nullable": true}
         external: {"type": "boolean", "description": "The name is registered for a program that brood does not run"}
     Service:
@@ -3331,22 +3570,22 @@ components:
       required: ["name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
       properties:
         name: {"type": "string"}
-        spec: {"$ref": "#/components/schemas/ChildSpec"}
-        revision: {"type": "integer", "description": "The newest revision, whose template is `spec`"}
-        count: {"type": "integer", "description": "The number of replicas that it should have; with `per_node`, the nodes that match at present"}
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
+        revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`"}
+        count: {"type": "integer", "format": "int64", "description": "The number of replicas that it should have; with `per_node`, the nodes that match at present"}
         per_node: {"type": "boolean"}
-        update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/UpdatePolicy"}], "nullable": true, "description": "null if its manifest has none"}
+        update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/StoredUpdatePolicy"}], "nullable": true, "description": "null if its manifest has none"}
         start_first: {"type": "boolean"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
-        replicas: {"type": "integer", "description": "Replicas that exist, without surge replicas and those that are being removed"}
-        ready: {"type": "integer", "description": "How many of those are ready"}
-        outdated: {"type": "integer", "description": "Replicas that have an earlier revision"}
-        surplus: {"type": "integer", "description": "Replicas that `count` has no place for"}
+        replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed"}
+        ready: {"type": "integer", "format": "int64", "description": "How many of those are ready"}
+        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision"}
+        surplus: {"type": "integer", "format": "int64", "description": "Replicas that `count` has no place for"}
         mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that"}
         deployment: {"type": "string", "description": "The running or paused deployment that changes it", "nullable": true}
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it"}
-        create_index: {"type": "integer"}
-        modify_index: {"type": "integer"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
     ServiceList:
       type: object
       required: ["items", "next_cursor"]
@@ -3357,15 +3596,15 @@ components:
       type: object
       additionalProperties: false
       properties:
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"type": "object", "additionalProperties": false, "properties": {"set": {"type": "boolean"}, "set_at": {"type": "string", "format": "date-time", "nullable": true}, "sealed_with": {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}}}]}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     Pace:
       type: object
       description: "Overrides these fields of the update policy for one deployment"
       additionalProperties: false
       properties:
-        max_parallel: {"type": "integer", "description": "0: all at once, regardless of the availability budget", "minimum": 0, "maximum": 1000}
-        stable_ms: {"type": "integer", "minimum": 0, "maximum": 86400000}
+        max_parallel: {"type": "integer", "format": "int64", "description": "0: all at once, regardless of the availability budget", "minimum": 0, "maximum": 1000}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}
     PaceRequest:
       type: object
       additionalProperties: false
@@ -3377,14 +3616,14 @@ components:
       required: ["count"]
       additionalProperties: false
       properties:
-        count: {"type": "integer", "minimum": 0, "maximum": 1000}
+        count: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     RollbackRequest:
       type: object
       additionalProperties: false
       properties:
-        revision: {"type": "integer", "description": "A revision of the service, or a generation of the child. Default: the previous one that ran well", "minimum": 1}
+        revision: {"type": "integer", "format": "int64", "description": "A revision of the service, or a generation of the child. Default: the previous one that ran well", "minimum": 1}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     NameSpec:
@@ -3393,24 +3632,24 @@ components:
       additionalProperties: false
       properties:
         address: {"type": "string", "maxLength": 255}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "minimum": 1, "maximum": 65535}}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}}
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        ttl_ms: {"type": "integer", "minimum": 1000, "maximum": 86400000, "default": 30000}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 86400000, "x-default": 30000}
     RebalancePlan:
       type: object
       required: ["moves", "complete"]
       properties:
-        moves: {"type": "array", "items": {"type": "object", "properties": {"name": {"type": "string"}, "from": {"type": "string"}, "to": {"type": "string"}}}}
+        moves: {"type": "array", "items": {"type": "object", "required": ["name", "from", "to"], "properties": {"name": {"type": "string"}, "from": {"type": "string"}, "to": {"type": "string"}}}}
         complete: {"type": "boolean", "description": "false: there may be more moves than those listed"}
     ClusterPatch:
       type: object
       additionalProperties: false
       properties:
         rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes"}
-        format: {"type": "integer", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
-        lease_ms: {"type": "integer", "minimum": 2000, "maximum": 300000, "description": "The nodes’ lease. This and the next two take effect on a node with its next renewal; see `lease_settled`"}
-        max_outage_ms: {"type": "integer", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off"}
-        maintenance_ms: {"type": "integer", "minimum": 0, "maximum": 86400000, "description": "Begins a maintenance window of this length now, in place of any other; 0 ends it"}
+        format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
+        lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes’ lease. This and the next two take effect on a node with its next renewal; see `lease_settled`"}
+        max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off"}
+        maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Begins a maintenance window of this length now, in place of any other; 0 ends it"}
     Placing:
       type: object
       required: ["name", "node", "reason", "nodes"]
@@ -3427,10 +3666,10 @@ components:
               node: {"type": "string"}
               fits: {"type": "boolean"}
               reason: {"type": "string", "description": "Why this node does not fit"}
-              children: {"type": "integer"}
-              preferred: {"type": "integer", "description": "How many of placement.prefer this node satisfies"}
+              children: {"type": "integer", "format": "int64"}
+              preferred: {"type": "integer", "format": "int64", "description": "How many of placement.prefer this node satisfies"}
               chosen: {"type": "boolean", "description": "Whether the child would be placed on this node now"}
-              penalty: {"type": "integer", "description": "Points for the child’s recent failures on this node, halved every two minutes. More points make placement here less likely"}
+              penalty: {"type": "integer", "format": "int64", "description": "Points for the child’s recent failures on this node, halved every two minutes. More points make placement here less likely"}
     Artifact:
       type: object
       description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text"
@@ -3440,17 +3679,17 @@ components:
         blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
         text: {"type": "string", "nullable": true, "description": "The content of the file, at most 65536 bytes; needs to"}
-        unpack: {"type": "boolean", "default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
+        unpack: {"type": "boolean", "x-default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
         to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the folder to unpack into"}
     BlobRecord:
       type: object
       required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used"]
       properties:
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$"}
-        size_bytes: {"type": "integer"}
+        size_bytes: {"type": "integer", "format": "int64"}
         pushed_at: {"type": "string", "format": "date-time"}
-        create_index: {"type": "integer"}
-        modify_index: {"type": "integer"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
         used: {"type": "boolean", "description": "A generation names it that runs or may be returned to"}
     BlobList:
       type: object
@@ -3463,8 +3702,8 @@ components:
       required: ["name", "members", "running"]
       properties:
         name: {"type": "string"}
-        members: {"type": "integer"}
-        running: {"type": "integer"}
+        members: {"type": "integer", "format": "int64"}
+        running: {"type": "integer", "format": "int64"}
     GroupList:
       type: object
       required: ["items", "next_cursor"]
@@ -3480,6 +3719,7 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     Membership:
       type: object
+      required: ["group", "name"]
       properties:
         group: {"type": "string"}
         name: {"type": "string"}
@@ -3488,27 +3728,27 @@ components:
       additionalProperties: false
       properties:
         name: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "default": "one_for_one", "description": "Which children restart when one exits. one_for_one: only that child; one_for_all: all; rest_for_one: that child and those created after it. They stop in reverse order of creation and start in order"}
-        max_children: {"type": "integer", "description": "null: no limit", "nullable": true}
-        max_restarts: {"type": "integer", "minimum": 0, "maximum": 1000, "description": "Maximum number of restarts within max_seconds; null: no limit", "nullable": true}
-        max_seconds: {"type": "integer", "minimum": 1, "maximum": 86400, "description": "Defaults to 5 if max_restarts is set", "nullable": true}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "default": "stop_child", "description": "stop_child: restarts are counted per child, and only that child fails; stop_all: they are counted across all children, and all fail"}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children restart when one exits. one_for_one: only that child; one_for_all: all; rest_for_one: that child and those created after it. They stop in reverse order of creation and start in order"}
+        max_children: {"type": "integer", "format": "int64", "description": "null: no limit", "nullable": true}
+        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "Maximum number of restarts within max_seconds; null: no limit", "nullable": true}
+        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "description": "Defaults to 5 if max_restarts is set", "nullable": true}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "stop_child: restarts are counted per child, and only that child fails; stop_all: they are counted across all children, and all fail"}
     Supervisor:
       type: object
       required: ["name", "strategy", "max_children", "counts", "max_restarts", "max_seconds", "on_limit", "plan", "reason", "create_index", "modify_index"]
       properties:
         name: {"type": "string"}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
-        max_children: {"type": "integer", "nullable": true}
-        counts: {"type": "object", "properties": {"specs": {"type": "integer"}, "active": {"type": "integer"}, "stopped": {"type": "integer"}, "failed": {"type": "integer"}, "by_state": {"type": "object", "description": "Number of children per state, omitting zeros", "additionalProperties": {"type": "integer"}}, "by_node": {"type": "object", "description": "Number of children per node", "additionalProperties": {"type": "integer"}}}}
-        max_restarts: {"type": "integer", "nullable": true}
-        max_seconds: {"type": "integer", "nullable": true}
+        max_children: {"type": "integer", "format": "int64", "nullable": true}
+        counts: {"type": "object", "required": ["specs", "active", "stopped", "failed", "by_state", "by_node"], "properties": {"specs": {"type": "integer", "format": "int64"}, "active": {"type": "integer", "format": "int64"}, "stopped": {"type": "integer", "format": "int64"}, "failed": {"type": "integer", "format": "int64"}, "by_state": {"type": "object", "description": "Number of children per state, omitting zeros", "additionalProperties": {"type": "integer", "format": "int64"}}, "by_node": {"type": "object", "description": "Number of children per node", "additionalProperties": {"type": "integer", "format": "int64"}}}}
+        max_restarts: {"type": "integer", "format": "int64", "nullable": true}
+        max_seconds: {"type": "integer", "format": "int64", "nullable": true}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
-        plan: {"type": "object", "nullable": true, "description": "The sibling restart in progress", "properties": {"step": {"type": "string", "enum": ["stopping", "starting"]}, "reason": {"type": "string", "description": "Which child exited, and how"}, "begun_at": {"type": "string", "format": "date-time"}, "waiting": {"type": "integer", "description": "Children that are being handled now or are waiting for their turn"}}}
+        plan: {"type": "object", "nullable": true, "description": "The sibling restart in progress", "required": ["step", "reason", "begun_at", "waiting"], "properties": {"step": {"type": "string", "enum": ["stopping", "starting"]}, "reason": {"type": "string", "description": "Which child exited, and how"}, "begun_at": {"type": "string", "format": "date-time"}, "waiting": {"type": "integer", "format": "int64", "description": "Children that are being handled now or are waiting for their turn"}}}
         reason: {"type": "string", "description": "Why the supervisor stopped all its children; cleared when one is started manually"}
         order: {"type": "array", "items": {"type": "string"}, "description": "With `one_for_all` and `rest_for_one`: its children in the order in which they are restarted. Empty except in the response to a GET of this one supervisor"}
-        create_index: {"type": "integer"}
-        modify_index: {"type": "integer"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
     Node:
       type: object
       required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "drain_deadline_at", "lease_remaining_ms", "children", "version", "containment", "weight", "memory_bytes", "memory_committed_bytes", "boot_id", "session", "create_index", "modify_index"]
@@ -3521,45 +3761,45 @@ components:
         state: {"type": "string", "enum": ["ready", "silent", "lost", "draining", "drained", "leaving", "left"]}
         reason: {"type": "string"}
         eligible: {"type": "boolean", "description": "The node can receive children"}
-        penalty: {"type": "integer", "description": "Points for recent failures of children on this node, halved every two minutes"}
+        penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes"}
         set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or it was lost repeatedly: then it stays `eligible` for children that fit nowhere else, until its period ends or someone sets `eligible`"}
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node’s drain, if it has one"}
-        lease_remaining_ms: {"type": "integer", "description": "Only the leader tracks leases", "nullable": true}
-        children: {"type": "integer"}
+        lease_remaining_ms: {"type": "integer", "format": "int64", "description": "Only the leader tracks leases", "nullable": true}
+        children: {"type": "integer", "format": "int64"}
         version: {"type": "string"}
         containment: {"type": "string", "enum": ["cgroup", "weak"]}
-        weight: {"type": "integer", "description": "The node’s share of the children, relative to other nodes"}
-        memory_bytes: {"type": "integer", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it"}
-        memory_committed_bytes: {"type": "integer", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes"}
+        weight: {"type": "integer", "format": "int64", "description": "The node’s share of the children, relative to other nodes"}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it"}
+        memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes"}
         boot_id: {"type": "string"}
-        session: {"type": "integer"}
-        create_index: {"type": "integer"}
-        modify_index: {"type": "integer"}
+        session: {"type": "integer", "format": "int64"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
     Cluster:
       type: object
       required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "rebalance", "rebalancing", "next_server_id", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
-        era: {"type": "integer", "description": "Starts at 1 and increases with each recovery from an older copy. An `index`, `min_index` or `after` issued between the copy and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
+        era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older copy. An `index`, `min_index` or `after` issued between the copy and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
         settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired"}
-        leader: {"type": "object", "nullable": true, "properties": {"id": {"type": "integer"}, "http": {"type": "string"}, "raft": {"type": "string"}}}
-        term: {"type": "integer"}
-        index: {"type": "integer"}
-        lease_ms: {"type": "integer"}
-        kill_budget_ms: {"type": "integer"}
-        answered_by: {"type": "integer", "description": "The id of the responding server"}
+        leader: {"type": "object", "nullable": true, "required": ["id", "http", "raft"], "properties": {"id": {"type": "integer", "format": "int64"}, "http": {"type": "string"}, "raft": {"type": "string"}}}
+        term: {"type": "integer", "format": "int64"}
+        index: {"type": "integer", "format": "int64"}
+        lease_ms: {"type": "integer", "format": "int64"}
+        kill_budget_ms: {"type": "integer", "format": "int64"}
+        answered_by: {"type": "integer", "format": "int64", "description": "The id of the responding server"}
         rebalance: {"type": "string", "enum": ["on_request", "on_join"]}
         rebalancing: {"type": "boolean", "description": "A rebalance is in progress"}
-        next_server_id: {"type": "integer", "description": "Higher than any server id ever used"}
-        format: {"type": "integer", "description": "The log format in use. Commands and fields of newer formats are not used yet"}
-        known_format: {"type": "integer", "description": "The newest format that all servers support; `brood cluster upgrade` enables it"}
+        next_server_id: {"type": "integer", "format": "int64", "description": "Higher than any server id ever used"}
+        format: {"type": "integer", "format": "int64", "description": "The log format in use. Commands and fields of newer formats are not used yet"}
+        known_format: {"type": "integer", "format": "int64", "description": "The newest format that all servers support; `brood cluster upgrade` enables it"}
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
-        servers: {"type": "array", "items": {"type": "object", "properties": {"id": {"type": "integer"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
-        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
-        max_outage_ms: {"type": "integer", "description": "0: witnesses are off"}
-        maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "properties": {"duration_ms": {"type": "integer"}, "ends_at": {"type": "string", "format": "date-time"}}}
+        servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
+        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
+        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
+        max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off"}
+        maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "required": ["duration_ms", "ends_at"], "properties": {"duration_ms": {"type": "integer", "format": "int64"}, "ends_at": {"type": "string", "format": "date-time"}}}
         witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}
         lease_pending: {"type": "array", "maxItems": 20, "description": "The first nodes that may hold a lease and have not applied the current settings. Only the leader knows; empty from another server", "items": {"type": "string"}}
         lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is under way or awaited. null from a server that does not lead. A blocking query does not wait for this field, `lease_pending` or `tolerance`: poll"}
@@ -3568,16 +3808,17 @@ components:
           nullable: true
           description: "What the cluster can survive in its present condition; null from a server that does not lead"
           properties:
-            server_failures: {"type": "integer", "description": "How many more servers may fail without a loss of quorum"}
+            server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum"}
             survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses"}
             shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that ends the quorum can also stop the children of the remaining nodes"}
-            nodes_at_risk: {"type": "integer", "description": "How many nodes would stop their children in an outage"}
+            nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage"}
             at_risk: {"type": "array", "maxItems": 20, "description": "The first of them", "items": {"type": "object", "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "Those that are down, or that it cannot reach", "items": {"type": "string"}}}}}
             detail: {"type": "string", "description": "A human-readable summary"}
     Self:
       type: object
+      required: ["id", "raft", "http", "phase", "members", "token", "tls", "peer_secret", "cluster", "cluster_id", "known", "former_ids"]
       properties:
-        id: {"type": "integer"}
+        id: {"type": "integer", "format": "int64"}
         raft: {"type": "string"}
         http: {"type": "string"}
         phase: {"type": "string", "enum": ["prepared", "initialised"]}
@@ -3588,11 +3829,12 @@ components:
         cluster: {"type": "string", "description": "The cluster’s name among peers, on a server that joined later", "nullable": true}
         cluster_id: {"type": "string", "description": "As last seen", "nullable": true}
         known: {"type": "array", "description": "The HTTP addresses of all servers, as last seen", "items": {"type": "string"}}
-        former_ids: {"type": "array", "description": "Its ids before its files were lost", "items": {"type": "integer"}}
+        former_ids: {"type": "array", "description": "Its ids before its files were lost", "items": {"type": "integer", "format": "int64"}}
     Server:
       type: object
+      required: ["id", "raft", "http", "role", "reachable"]
       properties:
-        id: {"type": "integer"}
+        id: {"type": "integer", "format": "int64"}
         raft: {"type": "string", "nullable": true, "description": "null in the response to a removal that is already complete"}
         http: {"type": "string", "nullable": true, "description": "null whenever `raft` is"}
         role: {"type": "string", "enum": ["voter", "standby", "spare"]}
@@ -3605,6 +3847,9 @@ components:
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin"], "description": "Each includes those before it"}
         scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For deploy, and admin for less than all: the values of `user` that its specs may have. `root` allows any spec"}
+    StoredRule:
+      required: ["right", "scope", "users"]
+      allOf: [{"$ref": "#/components/schemas/Rule"}]
     Token:
       type: object
       required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at"]
@@ -3612,7 +3857,7 @@ components:
         id: {"type": "string", "nullable": true}
         name: {"type": "string"}
         kind: {"type": "string", "enum": ["user", "join", "node", "server", "anonymous"]}
-        rules: {"type": "array", "items": {"$ref": "#/components/schemas/Rule"}}
+        rules: {"type": "array", "items": {"$ref": "#/components/schemas/StoredRule"}}
         expires_at: {"type": "string", "format": "date-time", "nullable": true}
         created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again"}
         created_by: {"type": "string", "nullable": true}
@@ -3631,9 +3876,9 @@ components:
       additionalProperties: false
       properties:
         name: {"type": "string", "description": "Shown in events. For a join token, the node’s name"}
-        kind: {"type": "string", "enum": ["user", "join"], "default": "user"}
+        kind: {"type": "string", "enum": ["user", "join"], "x-default": "user"}
         rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token"}
-        ttl_ms: {"type": "integer", "minimum": 1, "description": "Default: it never expires. For a join token one hour, and at most 24"}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: it never expires. For a join token one hour, and at most 24"}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "Of a random secret of 32 to 256 characters that the client has made. Default: the server makes one"}
     TokenHash:
       type: object
@@ -3648,6 +3893,7 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     Route:
       type: object
+      required: ["method", "path", "right", "scope", "servers"]
       properties:
         method: {"type": "string"}
         path: {"type": "string"}
@@ -3660,21 +3906,21 @@ components:
       additionalProperties: true
       properties:
         version: {"type": "string", "description": "Such as 0.1.0"}
-        format: {"type": "integer", "description": "The newest format that it supports"}
+        format: {"type": "integer", "format": "int64", "description": "The newest format that it supports"}
     ServerRequest:
       type: object
       required: ["id", "raft", "http"]
       properties:
-        id: {"type": "integer", "minimum": 1, "description": "Never used before in this cluster"}
+        id: {"type": "integer", "format": "int64", "minimum": 1, "description": "Never used before in this cluster"}
         raft: {"type": "string", "description": "host:port, where the other servers reach it"}
         http: {"type": "string", "description": "host:port of its API"}
         token: {"type": "string", "description": "Generated by the joining server. If omitted, the server is announced now and added when it starts"}
-        replaces: {"type": "integer", "description": "The id of a server at the same address that has lost its files. It is removed, and the new server takes its place"}
+        replaces: {"type": "integer", "format": "int64", "description": "The id of a server at the same address that has lost its files. It is removed, and the new server takes its place"}
     Event:
       type: object
       required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "by", "from", "request_id", "previous_supervisor", "reason", "epoch", "incarnation", "supervisor", "pid"]
       properties:
-        index: {"type": "integer", "description": "The revision of the command that caused it"}
+        index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it"}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "service", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
         type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node’s drain), run_ended (for a run whose outcome the child’s state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
@@ -3688,10 +3934,10 @@ components:
         request_id: {"type": "string", "nullable": true, "description": "The request’s X-Request-Id"}
         previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event"}
         reason: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "nullable": true}
-        incarnation: {"type": "integer", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true}
+        incarnation: {"type": "integer", "format": "int64", "nullable": true}
         supervisor: {"type": "string", "nullable": true}
-        pid: {"type": "integer", "nullable": true}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
     ChildList:
       type: object
       required: ["items", "next_cursor"]
@@ -3730,9 +3976,9 @@ components:
       properties:
         supervisor: {"type": "string"}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
-        max_children: {"type": "integer"}
-        max_restarts: {"type": "integer"}
-        max_seconds: {"type": "integer"}
+        max_children: {"type": "integer", "format": "int64"}
+        max_restarts: {"type": "integer", "format": "int64"}
+        max_seconds: {"type": "integer", "format": "int64"}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
         prune: {"type": "boolean"}
         adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner"}
@@ -3743,7 +3989,15 @@ components:
         message: {"type": "string", "maxLength": 1024}
         git_sha: {"type": "string", "maxLength": 1024}
         by: {"type": "string", "description": "Who deploys", "maxLength": 1024}
-        children: {"type": "array", "items": {"allOf": [{"$ref": "#/components/schemas/ChildSpec"}, {"type": "object", "properties": {"count": {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "oneOf": [{"type": "integer", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}, "after": {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}, "start_first": {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}}}]}}
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}}
+    ManifestEntry:
+      allOf:
+        - {"$ref": "#/components/schemas/ChildSpec"}
+        - type: object
+          properties:
+            count: {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "oneOf": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}
+            after: {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}
+            start_first: {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}
     Plan:
       type: object
       required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
@@ -3755,21 +4009,21 @@ components:
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "description": "Without `prune`: the services and children that remain although the manifest omits them", "items": {"type": "string"}}
         supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
-        index: {"type": "integer"}
+        index: {"type": "integer", "format": "int64"}
     PlanStep:
       type: object
       required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "service", "count", "previous_count"]
       properties:
         name: {"type": "string"}
-        diff: {"type": "array", "items": {"type": "object", "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}
+        diff: {"type": "array", "items": {"type": "object", "required": ["field", "from", "to"], "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
         restarts: {"type": "boolean"}
         reloads: {"type": "boolean"}
         changes: {"type": "array", "description": "The spec fields that change. For a service also count, update, start_first, and replicas if some are missing or outdated", "items": {"type": "string"}}
-        generation: {"type": "integer", "description": "The child’s generation, or the service’s revision, after the change", "nullable": true}
+        generation: {"type": "integer", "format": "int64", "description": "The child’s generation, or the service’s revision, after the change", "nullable": true}
         service: {"type": "boolean", "description": "The step is for a service and all its replicas"}
-        count: {"type": "integer", "description": "For a service: its replicas after the change", "nullable": true}
-        previous_count: {"type": "integer", "description": "For a service: the replicas that exist now", "nullable": true}
+        count: {"type": "integer", "format": "int64", "description": "For a service: its replicas after the change", "nullable": true}
+        previous_count: {"type": "integer", "format": "int64", "description": "For a service: the replicas that exist now", "nullable": true}
         moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there"}
         reason: {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}
         warnings: {"type": "array", "description": "Sentences about what the spec asks for and the cluster does not have: a label, a node, that much memory, or the child of same_node_as", "items": {"type": "string"}}
@@ -3777,13 +4031,16 @@ components:
       type: object
       additionalProperties: false
       properties:
-        max_parallel: {"type": "integer", "description": "Children replaced at a time; 0: all", "default": 1, "minimum": 0, "maximum": 1000}
-        stable_ms: {"type": "integer", "description": "How long a new process must stay ready", "default": 5000, "minimum": 0, "maximum": 86400000}
-        deadline_ms: {"type": "integer", "description": "The longest time in which no child passes", "default": 300000, "minimum": 1, "maximum": 86400000}
-        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "default": "rollback"}
-        max_failures: {"type": "integer", "description": "Crashes and failed checks with which a child has failed", "default": 1, "minimum": 1, "maximum": 1000}
-        start_first: {"type": "boolean", "description": "For the children that do not say it themselves", "default": false}
-        canary: {"type": "integer", "description": "Replicas of each service that get a new revision before the deployment pauses and awaits promotion", "default": 0, "minimum": 0, "maximum": 1000}
+        max_parallel: {"type": "integer", "format": "int64", "description": "Children replaced at a time; 0: all", "x-default": 1, "minimum": 0, "maximum": 1000}
+        stable_ms: {"type": "integer", "format": "int64", "description": "How long a new process must stay ready", "x-default": 5000, "minimum": 0, "maximum": 86400000}
+        deadline_ms: {"type": "integer", "format": "int64", "description": "The longest time in which no child passes", "x-default": 300000, "minimum": 1, "maximum": 86400000}
+        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback"}
+        max_failures: {"type": "integer", "format": "int64", "description": "Crashes and failed checks with which a child has failed", "x-default": 1, "minimum": 1, "maximum": 1000}
+        start_first: {"type": "boolean", "description": "For the children that do not say it themselves", "x-default": false}
+        canary: {"type": "integer", "format": "int64", "description": "Replicas of each service that get a new revision before the deployment pauses and awaits promotion", "x-default": 0, "minimum": 0, "maximum": 1000}
+    StoredUpdatePolicy:
+      required: ["max_parallel", "stable_ms", "deadline_ms", "on_failure", "max_failures", "start_first", "canary"]
+      allOf: [{"$ref": "#/components/schemas/UpdatePolicy"}]
     Deployment:
       type: object
       required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "supersedes", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "kind", "release", "awaits_promotion", "promoted"]
@@ -3796,8 +4053,8 @@ components:
         awaits_promotion: {"type": "boolean", "description": "It is paused because its canaries have passed"}
         promoted: {"type": "boolean"}
         rolling_back: {"type": "boolean"}
-        done: {"type": "integer"}
-        total: {"type": "integer"}
+        done: {"type": "integer", "format": "int64"}
+        total: {"type": "integer", "format": "int64"}
         supervisor: {"type": "string", "nullable": true}
         owner: {"type": "string", "nullable": true}
         message: {"type": "string", "nullable": true}
@@ -3807,13 +4064,13 @@ components:
         superseded_by: {"type": "string", "description": "With `aborted`: a deployment, or `request` for a write to one of its children", "nullable": true}
         supersedes: {"type": "string", "nullable": true}
         rollback_of: {"type": "string", "nullable": true}
-        update: {"$ref": "#/components/schemas/UpdatePolicy"}
+        update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         created_at: {"type": "string", "format": "date-time"}
         ended_at: {"type": "string", "nullable": true, "format": "date-time"}
-        create_index: {"type": "integer"}
-        modify_index: {"type": "integer"}
-        failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
-        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "surge": {"type": "string", "nullable": true, "description": "The surge replica, while `state` and `reason` describe that one"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "required": ["name", "reason", "node", "epoch", "unplaced"], "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
+        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "required": ["name", "service", "surge", "action", "state", "reason", "generation", "unplaced"], "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "surge": {"type": "string", "nullable": true, "description": "The surge replica, while `state` and `reason` describe that one"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
     DeploymentList:
       type: object
       required: ["items", "next_cursor"]
@@ -3825,28 +4082,28 @@ components:
       description: "A spec that a child has or had, or a revision of a service"
       required: ["generation", "spec"]
       properties:
-        generation: {"type": "integer"}
+        generation: {"type": "integer", "format": "int64"}
         ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it"}
-        returns_to: {"type": "integer", "description": "It was made by a rollback to this earlier one", "nullable": true}
+        returns_to: {"type": "integer", "format": "int64", "description": "It was made by a rollback to this earlier one", "nullable": true}
         at: {"type": "string", "nullable": true, "format": "date-time"}
         deployment: {"type": "string", "nullable": true}
-        spec: {"$ref": "#/components/schemas/ChildSpec"}
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
     Run:
       type: object
       required: ["number", "state", "reason", "create_index", "attempts"]
       properties:
-        number: {"type": "integer", "description": "From 1, for each child"}
+        number: {"type": "integer", "format": "int64", "description": "From 1, for each child"}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
         reason: {"type": "string"}
         due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "null if a request has begun it"}
-        due_count: {"type": "integer", "nullable": true, "description": "Of a skipped or missed run: the number of due times that it stands for"}
+        due_count: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a skipped or missed run: the number of due times that it stands for"}
         last_due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "The last of those"}
-        create_index: {"type": "integer"}
-        attempts: {"type": "integer", "description": "How often it was assigned to a node"}
-        generation: {"type": "integer", "nullable": true, "description": "Of the last attempt, like node, epoch and exit"}
+        create_index: {"type": "integer", "format": "int64"}
+        attempts: {"type": "integer", "format": "int64", "description": "How often it was assigned to a node"}
+        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "Of the last attempt, like node, epoch and exit"}
         node: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "nullable": true, "description": "Selects its output in the child’s logs"}
-        exit: {"type": "object", "nullable": true, "properties": {"code": {"type": "integer", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child’s logs"}
+        exit: {"type": "object", "nullable": true, "required": ["code", "signal", "oom", "at"], "properties": {"code": {"type": "integer", "format": "int64", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
         failure: {"type": "string", "nullable": true, "description": "The failure class, as that of a child"}
         started_at: {"type": "string", "nullable": true, "format": "date-time", "description": "Of its first process"}
         ended_at: {"type": "string", "nullable": true, "format": "date-time"}
@@ -3864,8 +4121,9 @@ components:
         next_cursor: {"type": "string", "nullable": true}
     Index:
       type: object
+      required: ["index"]
       properties:
-        index: {"type": "integer"}
+        index: {"type": "integer", "format": "int64"}
     MoveRequest:
       type: object
       additionalProperties: false
@@ -3882,27 +4140,27 @@ components:
       type: object
       additionalProperties: false
       properties:
-        deadline_ms: {"type": "integer", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain stays in force"}
+        deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain stays in force"}
         force: {"type": "boolean", "description": "Stop all replicas at once, regardless of availability budgets"}
     NodePatch:
       type: object
       additionalProperties: false
       properties:
         labels: {"type": "object", "description": "Map of strings. Replaces the agent’s labels; without tokens only until the agent is started with different ones", "additionalProperties": {"type": "string"}}
-        weight: {"type": "integer", "minimum": 1, "maximum": 1000, "description": "Replaces the agent’s weight; without tokens only until the agent registers again"}
+        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent’s weight; without tokens only until the agent registers again"}
         eligible: {"type": "boolean"}
     FenceCheck:
       type: object
       required: ["fence"]
       additionalProperties: false
       properties:
-        fence: {"type": "integer"}
+        fence: {"type": "integer", "format": "int64"}
     FenceState:
       type: object
       required: ["current", "fence"]
       properties:
         current: {"type": "boolean"}
-        fence: {"type": "integer", "description": "The newest fencing token"}
+        fence: {"type": "integer", "format": "int64", "description": "The newest fencing token"}
     AgentRegistration:
       type: object
       required: ["id", "boot_id"]
@@ -3915,32 +4173,33 @@ components:
         labels: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         version: {"type": "string"}
         containment: {"type": "string"}
-        weight: {"type": "integer", "minimum": 1, "maximum": 1000, "default": 1}
+        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1}
         children: {"type": "array", "description": "Every child that may have a live process", "items": {"$ref": "#/components/schemas/LiveChild"}}
-        memory_bytes: {"type": "integer", "minimum": 0, "description": "The memory that is available to all children together. Without it, any limit fits"}
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 0, "description": "The memory that is available to all children together. Without it, any limit fits"}
         machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
         instance: {"type": "string", "description": "A random id for this start of the agent"}
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
-        spec_level: {"type": "integer", "minimum": 0, "default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
-        uptime_ms: {"type": "integer", "description": "Time since the machine booted"}
+        spec_level: {"type": "integer", "format": "int64", "minimum": 0, "x-default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
+        uptime_ms: {"type": "integer", "format": "int64", "description": "Time since the machine booted"}
         shutting_down: {"type": "boolean", "description": "As in a report"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
-        past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer"}, "terms": {"$ref": "#/components/schemas/LeaseTerms"}}}
+        past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer", "format": "int64"}, "terms": {"$ref": "#/components/schemas/LeaseTerms"}}}
         witness: {"$ref": "#/components/schemas/Witness"}
     LiveChild:
       type: object
       required: ["name"]
       properties:
         name: {"type": "string"}
-        epoch: {"type": "integer"}
+        epoch: {"type": "integer", "format": "int64"}
         unkillable: {"type": "boolean", "description": "The child should have died by the end of the lease, but is still alive", "nullable": true}
     AgentRegistered:
       type: object
+      required: ["session", "index", "lease_ms", "kill_budget_ms", "servers", "adopt", "kill", "conflict", "cluster_id"]
       properties:
-        session: {"type": "integer"}
-        index: {"type": "integer", "description": "Fetch assignments at this revision or a later one"}
-        lease_ms: {"type": "integer"}
-        kill_budget_ms: {"type": "integer"}
+        session: {"type": "integer", "format": "int64"}
+        index: {"type": "integer", "format": "int64", "description": "Fetch assignments at this revision or a later one"}
+        lease_ms: {"type": "integer", "format": "int64"}
+        kill_budget_ms: {"type": "integer", "format": "int64"}
         servers: {"type": "array", "items": {"type": "string"}}
         adopt: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
         kill: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
@@ -3951,15 +4210,15 @@ components:
       required: ["session"]
       additionalProperties: true
       properties:
-        session: {"type": "integer"}
-        stalled_ms: {"type": "integer", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`"}
+        session: {"type": "integer", "format": "int64"}
+        stalled_ms: {"type": "integer", "format": "int64", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`"}
         waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest"}
-        waited_ms: {"type": "integer"}
+        waited_ms: {"type": "integer", "format": "int64"}
         reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived"}
-        terms_version: {"type": "integer", "description": "The version of the lease terms that the agent has"}
+        terms_version: {"type": "integer", "format": "int64", "description": "The version of the lease terms that the agent has"}
         terms_applied: {"type": "boolean", "description": "Its warden has them too, so that no earlier version is in effect on the node"}
-        witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "description": "Time since it last vouched, or since it started"}}}
-        unreachable: {"type": "integer", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`"}
+        witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "format": "int64", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "format": "int64", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "format": "int64", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started"}}}
+        unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`"}
     Witness:
       type: object
       description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot"
@@ -3973,78 +4232,79 @@ components:
       nullable: true
       description: "The conditions under which nodes hold leases. A grant has them unless the agent has this version"
       properties:
-        version: {"type": "integer", "nullable": true}
-        lease_ms: {"type": "integer"}
-        kill_budget_ms: {"type": "integer"}
-        renew_ms: {"type": "integer", "description": "The time between two renewals"}
-        max_outage_ms: {"type": "integer"}
-        maintenance_ms: {"type": "integer", "nullable": true, "description": "The length of the maintenance window; 0: there is none"}
-        maintenance_until: {"type": "integer", "nullable": true, "description": "Its end, in milliseconds since 1970"}
+        version: {"type": "integer", "format": "int64", "nullable": true}
+        lease_ms: {"type": "integer", "format": "int64"}
+        kill_budget_ms: {"type": "integer", "format": "int64"}
+        renew_ms: {"type": "integer", "format": "int64", "description": "The time between two renewals"}
+        max_outage_ms: {"type": "integer", "format": "int64"}
+        maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none"}
+        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "Its end, in milliseconds since 1970"}
         witnesses: {"type": "object", "nullable": true, "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
         next_witnesses: {"type": "object", "nullable": true, "description": "During a change; a node then needs both sets to vouch", "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
-        longest: {"type": "object", "description": "The longest durations of all versions that a node may still hold", "properties": {"lease_ms": {"type": "integer"}, "maintenance_ms": {"type": "integer"}, "max_outage_ms": {"type": "integer"}}}
+        longest: {"type": "object", "description": "The longest durations of all versions that a node may still hold", "properties": {"lease_ms": {"type": "integer", "format": "int64"}, "maintenance_ms": {"type": "integer", "format": "int64"}, "max_outage_ms": {"type": "integer", "format": "int64"}}}
         request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it"}
     LeaseGrant:
       type: object
       properties:
-        duration_ms: {"type": "integer", "description": "Counted from when the request was sent"}
+        duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent"}
         terms: {"$ref": "#/components/schemas/LeaseTerms"}
-        term: {"type": "integer", "description": "The leader’s Raft term"}
-        stamp_ms: {"type": "integer", "description": "The leader’s clock at the grant"}
-        assignments_index: {"type": "integer"}
+        term: {"type": "integer", "format": "int64", "description": "The leader’s Raft term"}
+        stamp_ms: {"type": "integer", "format": "int64", "description": "The leader’s clock at the grant"}
+        assignments_index: {"type": "integer", "format": "int64"}
         leader: {"type": "string", "description": "The one of the servers that has granted it"}
         servers: {"type": "array", "items": {"type": "string"}}
     Assignments:
       type: object
+      required: ["index", "session", "assignments"]
       properties:
-        index: {"type": "integer", "description": "Pass this as the index of the next request"}
-        session: {"type": "integer"}
+        index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request"}
+        session: {"type": "integer", "format": "int64"}
         assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
     Assignment:
       type: object
       properties:
         spec: {"$ref": "#/components/schemas/ChildSpec"}
-        generation: {"type": "integer"}
-        epoch: {"type": "integer"}
+        generation: {"type": "integer", "format": "int64"}
+        epoch: {"type": "integer", "format": "int64"}
         want: {"type": "string", "enum": ["up", "down"]}
-        index: {"type": "integer"}
-        stop_within_ms: {"type": "integer", "nullable": true}
-        ends: {"type": "integer", "nullable": true}
-        restarts: {"type": "integer"}
+        index: {"type": "integer", "format": "int64"}
+        stop_within_ms: {"type": "integer", "format": "int64", "nullable": true}
+        ends: {"type": "integer", "format": "int64", "nullable": true}
+        restarts: {"type": "integer", "format": "int64"}
         signal: {"type": "string", "nullable": true}
-        signal_index: {"type": "integer", "nullable": true}
-        incarnation: {"type": "integer", "nullable": true, "description": "The newest known incarnation of this epoch"}
-        reload_index: {"type": "integer", "description": "When a reload was last asked for", "nullable": true}
+        signal_index: {"type": "integer", "format": "int64", "nullable": true}
+        incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "The newest known incarnation of this epoch"}
+        reload_index: {"type": "integer", "format": "int64", "description": "When a reload was last asked for", "nullable": true}
         ordered: {"type": "boolean", "description": "The servers restart it, with its siblings", "nullable": true}
-        streak: {"type": "integer", "description": "Crashes in a row before this epoch", "nullable": true}
+        streak: {"type": "integer", "format": "int64", "description": "Crashes in a row before this epoch", "nullable": true}
         fetch: {"type": "array", "description": "Of the next generation", "items": {"$ref": "#/components/schemas/Artifact"}}
-        fetch_index: {"type": "integer", "nullable": true}
+        fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "description": "Artifact folders that the child may return to", "items": {"type": "string"}}
-        marks: {"type": "array", "description": "How to recognise its state directories on this node", "items": {"type": "object", "properties": {"path_hash": {"type": "integer"}, "mark": {"type": "string"}, "filled": {"type": "boolean"}}}}
-        handoff: {"type": "integer", "description": "A new number: ask the process for its state", "nullable": true}
-        handoff_within_ms: {"type": "integer", "nullable": true}
-        handoff_state: {"type": "object", "description": "For the process, once it is ready", "properties": {"index": {"type": "integer"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
+        marks: {"type": "array", "description": "How to recognise its state directories on this node", "items": {"type": "object", "properties": {"path_hash": {"type": "integer", "format": "int64"}, "mark": {"type": "string"}, "filled": {"type": "boolean"}}}}
+        handoff: {"type": "integer", "format": "int64", "description": "A new number: ask the process for its state", "nullable": true}
+        handoff_within_ms: {"type": "integer", "format": "int64", "nullable": true}
+        handoff_state: {"type": "object", "description": "For the process, once it is ready", "properties": {"index": {"type": "integer", "format": "int64"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
     AgentReport:
       type: object
       required: ["session"]
       additionalProperties: true
       properties:
-        session: {"type": "integer"}
+        session: {"type": "integer", "format": "int64"}
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
         shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`"}
         leaving: {"type": "boolean", "description": "All children have ended. The node becomes `left`"}
-        sequence: {"type": "integer", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
+        sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
     ChildStatus:
       type: object
       description: "The main fields. ChildStatus in model/brood.proto also has those of hand-offs, artifacts, hooks, reloads and data"
       properties:
         name: {"type": "string"}
-        epoch: {"type": "integer"}
-        incarnation: {"type": "integer"}
+        epoch: {"type": "integer", "format": "int64"}
+        incarnation: {"type": "integer", "format": "int64"}
         state: {"$ref": "#/components/schemas/ChildState"}
         reason: {"type": "string"}
-        pid: {"type": "integer"}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer"}}
+        pid: {"type": "integer", "format": "int64"}
+        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64"}}
         last_exit: {"type": "object"}
         started_at: {"type": "string", "nullable": true, "format": "date-time"}
         restart_at: {"type": "string", "nullable": true, "format": "date-time"}

@@ -28,7 +28,7 @@ NOT_JSON = [
 
 def sample(schema):
     """A small value that fits."""
-    for key in ("example", "default", "minimum"):
+    for key in ("example", "default", "x-default", "minimum"):
         if key in schema:
             return schema[key]
     if "enum" in schema:
@@ -72,7 +72,7 @@ def out_of_bounds(schema):
         "maxItems": lambda n: [sample(schema["items"])] * (n + 1),
         "enum": lambda _: "unheard-of",
         "pattern": lambda _: "Not So!",
-        "format": lambda _: "yesterday",
+        "format": lambda name: {"date-time": "yesterday", "int64": 2**64}[name],
     }
     return [make(schema[key]) for key, make in beyond.items() if key in schema]
 

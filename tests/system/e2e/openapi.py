@@ -24,7 +24,7 @@ def resolve(item, document):
         _, _, kind, name = item["$ref"].split("/")
         return resolve(document["components"][kind][name], document)
     item = {key: resolve(inner, document) for key, inner in item.items()}
-    for part in item.pop("allOf", []):
+    for part in reversed(item.pop("allOf", [])):  # a later part overrides an earlier one
         both = {
             "properties": part.get("properties", {}) | item.get("properties", {}),
             "required": part.get("required", []) + item.get("required", []),
@@ -60,6 +60,15 @@ def mismatches(media, value):
     for error in media["validator"].iter_errors(value):
         error = max(error.context or [error], key=lambda inner: len(inner.absolute_path))
         yield f"{error.json_path}: {error.message[-200:]}"
+
+
+def selected(media, request):
+    """The Media Type Object, or the one that a query parameter selects by `x-schema-with`."""
+    query = dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(request.target).query))
+    for name, schema in media.get("x-schema-with", {}).items():
+        if query.get(name, "false") != "false":
+            return {"schema": schema}
+    return media
 
 
 class Operation:
@@ -108,7 +117,7 @@ class Operation:
             self.usual_headers | (headers or {}),
         )
 
-    def faults_of(self, answer):
+    def faults_of(self, request, answer):
         """`default` covers only the statuses that its description names."""
         status, other = str(answer.status), self.responses["default"]
         response = self.responses.get(status, other if status in other["description"] else None)
@@ -120,8 +129,9 @@ class Operation:
         elif kind not in response["content"]:
             yield f"{kind} is not described"
         elif kind.endswith("json"):
+            media = selected(response["content"][kind], request)
             for text in answer.body.splitlines() if kind.endswith("ndjson") else [answer.body]:
-                yield from mismatches(response["content"][kind], json.loads(text))
+                yield from mismatches(media, json.loads(text))
         if kind == "application/problem+json" and answer.json["status"] != answer.status:
             yield "the problem has another status"
 
@@ -151,7 +161,7 @@ class Api:
     def send(self, operation, request, statuses):
         answer = send_request(self.connection, *request)
         self.seen.add((operation.id, answer.status))
-        for what in operation.faults_of(answer):
+        for what in operation.faults_of(request, answer):
             self.fault(operation, f"{answer.status}: {what}", request.target[:100])
         if answer.status not in statuses:
             self.fault(

@@ -123,6 +123,31 @@ START_TEST(every_reference_points_at_something)
 }
 END_TEST
 
+/* `path` says where `item` is, for the message. */
+static void check_conventions(const cJSON *item, const char *path)
+{
+    const cJSON *inner = NULL;
+
+    if (g_strcmp0(text_of(item, "type"), "integer") == 0)
+        ck_assert_msg(g_strcmp0(text_of(item, "format"), "int64") == 0, "%s is not int64", path);
+    ck_assert_msg(!g_str_has_prefix(path, "/components/schemas/") ||
+                      !g_str_has_suffix(path, "/default"),
+                  "%s: write x-default", path);
+    ck_assert_msg(!g_str_has_suffix(path, "/schema/oneOf"), "%s: write x-schema-with", path);
+    cJSON_ArrayForEach(inner, item)
+    {
+        g_autofree char *below = g_strconcat(path, "/", inner->string, NULL);
+        check_conventions(inner, below);
+    }
+}
+
+/* The top of docs/openapi.yaml gives the reasons. */
+START_TEST(the_schemas_suit_generated_clients)
+{
+    check_conventions(description, "");
+}
+END_TEST
+
 /* The path with its example, and what to send with it. */
 static char *target_of(const char *pattern, const cJSON *operation)
 {
@@ -185,6 +210,7 @@ TCase *openapi_tests(void)
     tcase_add_test(tests, every_route_is_described_and_nothing_else);
     tcase_add_test(tests, every_query_parameter_is_described);
     tcase_add_test(tests, every_reference_points_at_something);
+    tcase_add_test(tests, the_schemas_suit_generated_clients);
     return tests;
 }
 

@@ -152,8 +152,8 @@ def field_examples_and_defaults(api):
 
     def compare(schema, sent, shown):
         for name, inner in schema.get("properties", {}).items():
-            if name not in sent and "default" in inner:
-                expect_equal(shown[name], inner["default"], f"the default of {name}")
+            if name not in sent and "x-default" in inner:
+                expect_equal(shown[name], inner["x-default"], f"the default of {name}")
             if isinstance(shown[name], dict):
                 compare(inner, sent.get(name, {}), shown[name])
             elif "items" in inner and name in sent:
