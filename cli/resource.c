@@ -1,5 +1,6 @@
 #include "cli/resource.h"
 #include "cli/command.h"
+#include "model/advice.h"
 
 void resource_clear(struct resource *resource)
 {
@@ -50,27 +51,27 @@ const char *replica_service(const cJSON *child)
     return json_string(json_member(child, "spec"), "service");
 }
 
+/* The fields that model/advice.h reads. The name is borrowed. */
+static Brood__Service mixed_service_of(const cJSON *json)
+{
+    Brood__Service service = BROOD__SERVICE__INIT;
+    service.name = (char *)json_string_or_empty(json, "name");
+    service.revision = (uint64_t)json_number(json, "revision");
+    service.count = (uint32_t)json_number(json, "count");
+    service.replicas = (uint32_t)json_number(json, "replicas");
+    service.outdated = (uint32_t)json_number(json, "outdated");
+    service.per_node = json_true(json, "per_node");
+    return service;
+}
+
 char *service_mixed_detail(const cJSON *service)
 {
-    if (json_number(service, "outdated") > 0) {
-        return g_strdup_printf("mixed revisions: %.0f of %.0f replicas do not have revision %.0f",
-                               json_number(service, "outdated"), json_number(service, "replicas"),
-                               json_number(service, "revision"));
-    }
-    return g_strdup_printf("surplus replicas: it has %.0f and should have %.0f",
-                           json_number(service, "replicas"), json_number(service, "count"));
+    Brood__Service message = mixed_service_of(service);
+    return advice_describe_mixed_service(&message);
 }
 
 char *service_mixed_advice(const cJSON *service)
 {
-    const char *name = json_string_or_empty(service, "name");
-    double revision = json_number(service, "revision");
-    if (json_number(service, "outdated") > 0) {
-        return g_strdup_printf(
-            "to go back: brood rollback %s; to finish: brood rollback %s --to %.0f", name, name,
-            revision);
-    }
-    if (json_true(service, "per_node"))
-        return g_strdup_printf("brood rollback %s --to %.0f", name, revision);
-    return g_strdup_printf("brood scale %s %.0f", name, json_number(service, "count"));
+    Brood__Service message = mixed_service_of(service);
+    return advice_for_mixed_service(&message);
 }

@@ -37,6 +37,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/leases.c controlplane/decide/leases.h \
 	controlplane/decide/membership.c controlplane/decide/membership.h \
 	controlplane/decide/name_leases.c controlplane/decide/name_leases.h \
+	controlplane/decide/problems.c controlplane/decide/problems.h \
 	controlplane/decide/rebalance.c controlplane/decide/rebalance.h \
 	controlplane/decide/rebalance_moves.c \
 	controlplane/decide/reconciler.c controlplane/decide/reconciler.h \

@@ -2931,6 +2931,25 @@ paths:
           description: "This server did not catch up with the leader’s revision in time. The leader’s own state is not affected"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/problems:
+    get:
+      operationId: listProblems
+      tags: ["cluster"]
+      summary: "List what is wrong now"
+      description: "The problems that `brood status` shows, as far as the token may read their subjects; docs/monitoring.md has the rules. Some depend on the time, so there is no blocking query: poll. Of the alarms that a server has about itself, only those of the responding server are included."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Alarms first, then nodes, deployments, supervisors, services and children"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ClusterProblems"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/events:
     get:
       operationId: streamEvents
@@ -3586,6 +3605,26 @@ components:
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it"}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
+    ClusterProblem:
+      type: object
+      required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]
+      properties:
+        id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts", "example": "child/web"}
+        code: {"type": "string", "description": "node_silent, node_lost, deployment_paused, supervisor_failed, service_mixed, child_down, data_unavailable, fetch_failed, job_failed, or the code of an alarm"}
+        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment"]}
+        subject: {"type": "string", "description": "Its name or id; empty for the cluster"}
+        detail: {"type": "string"}
+        advice: {"type": "string"}
+        children: {"type": "array", "maxItems": 100, "description": "The first of the children that are down because of a silent or lost node", "items": {"type": "string"}}
+        child_count: {"type": "integer", "format": "int64", "description": "How many such children there are"}
+        alarm: {"type": "boolean", "description": "It is one of the alarms of GET /v1/cluster"}
+    ClusterProblems:
+      type: object
+      required: ["items", "omitted", "counts"]
+      properties:
+        items: {"type": "array", "description": "At most 1000 for each code", "items": {"$ref": "#/components/schemas/ClusterProblem"}}
+        omitted: {"type": "integer", "format": "int64", "description": "Problems beyond that limit. Unless this is 0, a problem that is missing from `items` may not have ended"}
+        counts: {"type": "object", "description": "The number of problems by code, including omitted ones", "additionalProperties": {"type": "integer", "format": "int64"}}
     ServiceList:
       type: object
       required: ["items", "next_cursor"]
@@ -3796,8 +3835,8 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}}}}
-        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about it"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that it is about"}, "node": {"type": "string", "nullable": true, "description": "The node that it is about"}}}}
+        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "Always null, like `server` and `node`"}, "server": {"type": "integer", "format": "int64", "nullable": true}, "node": {"type": "string", "nullable": true}}}}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "required": ["duration_ms", "ends_at"], "properties": {"duration_ms": {"type": "integer", "format": "int64"}, "ends_at": {"type": "string", "format": "date-time"}}}
         witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}

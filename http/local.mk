@@ -31,6 +31,7 @@ http_libhttp_a_SOURCES = \
 	http/api/messages.c \
 	http/api/names.c \
 	http/api/nodes.c \
+	http/api/problems.c http/api/problems.h \
 	http/api/runs.c \
 	http/api/services.c http/api/services.h \
 	http/api/snapshot.c \

@@ -114,13 +114,11 @@ static void append_alarms(GString *out, const char *name, const char *help, GHas
     }
 }
 
-static void count_alarm(const char *code, const char *text, void *data)
+static void count_alarm(const Brood__Alarm *alarm, void *data)
 {
     GHashTable *alarms = data;
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(alarms, code));
-
-    (void)text;
-    g_hash_table_insert(alarms, (gpointer)code, GSIZE_TO_POINTER(count + 1));
+    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(alarms, alarm->code));
+    g_hash_table_insert(alarms, alarm->code, GSIZE_TO_POINTER(count + 1));
 }
 
 static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)

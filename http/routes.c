@@ -180,6 +180,9 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/cluster/snapshot", ADMIN, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get,
           .parameters = {"plain_secrets"}),
 
+    ROUTE(GET, "/v1/problems", READ, EACH, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
+          .handle = problems_list),
+
     ROUTE(GET, "/v1/events", READ, EACH, .where = HERE, .handle = events_get,
           .parameters = {"after", "topic", "name", "follow"}),
 

@@ -1,6 +1,7 @@
 # model: the schema, its JSON, its validation. Pure.
 noinst_LIBRARIES += model/libmodel.a
 model_libmodel_a_SOURCES = \
+	model/advice.c model/advice.h \
 	model/arena.c model/arena.h \
 	model/fault.c model/fault.h \
 	model/lease_terms.c model/lease_terms.h \

@@ -1,6 +1,5 @@
 /* status: is all well? One screen for people, and an exit code for monitoring. */
 #include "cli/status.h"
-#include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
@@ -8,7 +7,6 @@
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS 10000 /* the usual timeout of a monitoring check */
-#define CHILDREN_MAX 1000        /* of each state, a page: more would add nothing */
 #define SHOWN_MAX 12
 
 static struct {
@@ -23,42 +21,8 @@ static const struct cli_option status_options[] = {
 
 /* ---------------------------------------------------------------- requests */
 
-/* Only the events show since when a child has been starting. */
-static void add_events(struct api *api, cJSON *child)
-{
-    const char *name = name_of(child);
-    g_autofree char *path = api_path("/v1/children/", name, "/events");
-    g_auto(api_response) response = {0};
-    if (api_get(api, path, &response)) {
-        cJSON_AddItemToObject(child, "events",
-                              cJSON_DetachItemFromObjectCaseSensitive(response.json, "items"));
-    }
-}
-
-static bool get_children(struct api *api, cJSON *children, struct api_response *response)
-{
-    g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
-    for (const char *const *filter = status_child_filters; *filter != NULL; filter++) {
-        g_autofree char *path = g_strdup_printf("/v1/children?limit=%d&%s", CHILDREN_MAX, *filter);
-        if (!api_get(api, path, response)) return false;
-        cJSON *items = json_member(response->json, "items");
-        while (cJSON_GetArraySize(items) > 0) {
-            cJSON *child = cJSON_DetachItemFromArray(items, 0);
-            if (g_hash_table_contains(seen, name_of(child))) { /* two filters match it */
-                cJSON_Delete(child);
-                continue;
-            }
-            g_hash_table_add(seen, (char *)name_of(child));
-            if (json_is(child, "state", "starting")) add_events(api, child);
-            cJSON_AddItemToArray(children, child);
-        }
-    }
-    return true;
-}
-
-/* Queries the servers that the leader reaches, then judges. For the others the leader has an alarm.
- */
-static cJSON *judge_with_servers(struct api *api, struct status_known known)
+/* Queries the servers that the leader reaches. For the others the leader has an alarm. */
+static cJSON *assemble_with_servers(struct api *api, struct status_known known)
 {
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
     g_autofree struct status_server *servers =
@@ -76,8 +40,7 @@ static cJSON *judge_with_servers(struct api *api, struct status_known known)
         else servers[i].error = responses[i].error;
     known.servers = servers;
     known.server_count = urls->len;
-    known.now_ms = (int64_t)clock_wall_ms();
-    cJSON *status = status_judge(&known);
+    cJSON *status = status_assemble(&known);
     for (guint i = 0; i < urls->len; i++)
         api_response_clear(&responses[i]);
     return status;
@@ -85,15 +48,14 @@ static cJSON *judge_with_servers(struct api *api, struct status_known known)
 
 static cJSON *get_status(struct api *api, int *exit_code)
 {
-    g_auto(api_response) cluster = {0}, supervisors = {0}, services = {0}, nodes = {0};
-    g_auto(api_response) page = {0}, paused = {0};
-    g_autoptr(cJSON) children = cJSON_CreateArray();
+    g_auto(api_response) cluster = {0}, supervisors = {0}, problems = {0}, nodes = {0};
+    g_auto(api_response) jobs = {0}, paused = {0};
     const struct api_response *failed = NULL;
     if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
     else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
-    else if (!pages_get(api, "/v1/services", 0, 0, &services)) failed = &services;
+    else if (!api_get(api, "/v1/problems", &problems)) failed = &problems;
     else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
-    else if (!get_children(api, children, &page)) failed = &page;
+    else if (!api_get(api, "/v1/children?failed_run&limit=1000", &jobs)) failed = &jobs;
     else if (!pages_get(api, "/v1/deployments?state=paused", 0, 0, &paused)) failed = &paused;
     if (failed != NULL) {
         *exit_code = failed->exit_code;
@@ -101,11 +63,11 @@ static cJSON *get_status(struct api *api, int *exit_code)
     }
     struct status_known known = {.cluster = cluster.cluster,
                                  .supervisors = pages_items(&supervisors),
-                                 .services = pages_items(&services),
+                                 .problems = problems.json,
                                  .nodes = pages_items(&nodes),
-                                 .children = children,
+                                 .failed_jobs = json_member(jobs.json, "items"),
                                  .paused = pages_items(&paused)};
-    cJSON *status = judge_with_servers(api, known);
+    cJSON *status = assemble_with_servers(api, known);
     *exit_code = json_true(status, "ok") ? EXIT_DONE : EXIT_FAILED;
     return status;
 }

@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/output/table.h"
 #include "cli/wait/wait.h"
+#include "model/advice.h"
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -81,10 +82,8 @@ char *rollout_progress(const cJSON *deployment)
 
 char *rollout_next_commands(const cJSON *deployment)
 {
-    const char *id = json_string_or_empty(deployment, "id");
-    return g_strdup_printf(
-        "brood %s %s, or brood rollback %s",
-        json_true(deployment, "awaits_promotion") ? "promote" : "deployments resume", id, id);
+    return advice_for_paused_deployment(json_string_or_empty(deployment, "id"),
+                                        json_true(deployment, "awaits_promotion"));
 }
 
 /* "NAME: STATE: REASON", without a part that is empty. */

@@ -20,7 +20,49 @@ struct alarms {
     struct http_thread *thread;
     alarm_function *each;
     void *data;
+    bool are_warnings;
+    uint64_t server;  /* that the alarms are about; 0: none */
+    const char *node; /* likewise, or NULL */
 };
+
+/* What an operator should do about each alarm. */
+static const struct {
+    const char *code, *advice;
+} advices[] = {
+    {"nodes_lost", "brood status"},
+    {"data_unavailable", "brood status"},
+    {"server_unreachable",
+     "start it again as it was; if it is lost for good: brood cluster replace OLD NEW"},
+    {"server_failed", "look at its disk; once that works, the server restarts"},
+    {"disk_low", "make room on the disk of its data directory"},
+    {"certificate_expires", "put a new certificate in its place: the server reads it by itself"},
+    {"agent_certificate_expires", "brood tls cert --agent NODE, and put the files in their place"},
+    {"insecure", "give the cluster certificates: brood tls --help"},
+    {"credentials_refused", "correct the files that are named: the server reads them by itself"},
+    {"blobs_missing", "make room on its disk, or push the files again: brood blobs --missing"},
+    {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
+    {"no_leader", "start the other servers: most of them must reach each other"},
+    {"leader_silent", "look at the network between the servers"},
+    {"catching_up", "wait, and stop no other server meanwhile; if it lasts, look at its disk"},
+    {"moves_held",
+     "bring the nodes back; those that are dead for good: brood nodes confirm-dead NODE"},
+    {"lease_unconfirmed", "bring the nodes back, or check that they are off before you confirm"},
+    {"era_unsettled", "bring the nodes back, or check that they are off before you confirm"},
+    {"nodes_set_aside", "brood nodes; then the log of that node's agent"},
+    {"foreign_agents",
+     "if this cluster is new by mistake, mount the servers' data directories and restart them; "
+     "otherwise see 'brood agent status' on that node"},
+    {"agent_waits", "look at that node's disk, and at its agent's log"},
+    {"schedule_error", "install tzdata on every server; 'brood show JOB' has the error"},
+    {"schedules_ahead", "correct the servers' clocks; then 'brood resume JOB' for each such job"},
+};
+
+static const char *advice_for(const char *code)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(advices); i++)
+        if (strcmp(advices[i].code, code) == 0) return advices[i].advice;
+    return "brood cluster";
+}
 
 static void raise_alarm(const struct alarms *alarms, const char *code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -30,7 +72,14 @@ static void raise_alarm(const struct alarms *alarms, const char *code, const cha
     va_start(arguments, format);
     g_autofree char *text = g_strdup_vprintf(format, arguments);
     va_end(arguments);
-    alarms->each(code, text, alarms->data);
+    Brood__Alarm alarm = BROOD__ALARM__INIT;
+    alarm.code = (char *)code;
+    alarm.detail = text;
+    if (!alarms->are_warnings) alarm.advice = (char *)advice_for(code);
+    alarm.has_server = alarms->server != 0;
+    alarm.server = alarms->server;
+    alarm.node = (char *)alarms->node;
+    alarms->each(&alarm, alarms->data);
 }
 
 /* ------------------------------------------------------------------ servers */
@@ -87,7 +136,9 @@ static void of_other_servers(const struct alarms *alarms)
 
     for (size_t i = 0; i < count; i++) {
         if (peers[i].reachable) continue;
-        raise_alarm(alarms, "server_unreachable",
+        struct alarms of_peer = *alarms;
+        of_peer.server = peers[i].id;
+        raise_alarm(&of_peer, "server_unreachable",
                     "server %" G_GUINT64_FORMAT " (%s) does not answer%s%s", peers[i].id,
                     peers[i].role, peers[i].refusal[0] != '\0' ? ": " : "", peers[i].refusal);
     }
@@ -120,7 +171,9 @@ static bool of_waiting_agent(const struct node_record *node, void *data)
     if (stall == NULL || (!agent_stall_hangs(stall) && stall->waited_ms < WAITED_MIN_MS))
         return true;
     g_autofree char *what = agent_stall_describe(stall);
-    raise_alarm(alarms, "agent_waits", "node %s: %s", node->name, what);
+    struct alarms of_node = *alarms;
+    of_node.node = node->name;
+    raise_alarm(&of_node, "agent_waits", "node %s: %s", node->name, what);
     return true;
 }
 
@@ -226,9 +279,11 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     const struct server_status *status = &thread->status;
     struct alarms alarms = {.thread = thread, .each = each, .data = data};
     struct bad_nodes bad = {0};
+    struct alarms own = alarms;
 
-    of_this_server(&alarms, status);
-    of_foreign_agents(&alarms, true);
+    own.server = thread->server->options.server_id;
+    of_this_server(&own, status);
+    of_foreign_agents(&own, true);
     if (status->leads) of_other_servers(&alarms);
     if (status->leads && status->moves_held_ms > 0) {
         raise_alarm(&alarms, "moves_held",
@@ -290,7 +345,8 @@ static void of_recovered_window(const struct alarms *warnings, const struct stat
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Tolerance *tolerance, alarm_function *each, void *data)
 {
-    const struct alarms warnings = {.thread = thread, .each = each, .data = data};
+    const struct alarms warnings = {
+        .thread = thread, .each = each, .data = data, .are_warnings = true};
     uint64_t until_ms = state_settings(state).maintenance_until;
 
     if (state_era(state).settling && state_lease_terms(state)->longest->maintenance_ms > 0) {

@@ -1,13 +1,13 @@
 /* alarms.h — what an operator should look at now, as far as this server knows: GET /v1/cluster
- * lists it, and /metrics counts it. */
+ * lists it, /metrics counts it, and GET /v1/problems includes it. */
 #ifndef BROOD_HTTP_API_ALARMS_H
 #define BROOD_HTTP_API_ALARMS_H
 
 #include "raft_fsm/state.h"
 
 struct http_thread;
-/* `code` is a literal, listed in docs/openapi.yaml; `text` is valid only during the call. */
-typedef void alarm_function(const char *code, const char *text, void *data);
+/* `alarm` is valid only during the call, but its code is a literal, listed in docs/openapi.yaml. */
+typedef void alarm_function(const Brood__Alarm *alarm, void *data);
 /* Calls `each` for every alarm. With the read lock held, after http_thread_status. */
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data);

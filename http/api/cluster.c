@@ -59,12 +59,9 @@ static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread
     }
 }
 
-static void add_alarm(const char *code, const char *text, void *alarms)
+static void add_alarm(const Brood__Alarm *alarm, void *alarms)
 {
-    Brood__Alarm *alarm = message_new(&brood__alarm__descriptor);
-    alarm->code = g_strdup(code);
-    alarm->detail = g_strdup(text);
-    g_ptr_array_add(alarms, alarm);
+    g_ptr_array_add(alarms, message_copy(&alarm->base));
 }
 
 void cluster_get(struct request *request)

@@ -54,6 +54,8 @@ route_interest blobs_interest;
 bool blobs_receive(struct request *request, struct fault *fault);
 /* Responds with the record of the blob in the path. */
 void blobs_respond(struct request *request, unsigned status);
+/* problems.c */
+route_handler problems_list;
 /* snapshot.c */
 route_handler snapshot_get;
 /* tokens.c */

@@ -6,6 +6,7 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_data.c \
 	tests/unit/controlplane/test_flapping.c \
 	tests/unit/controlplane/test_placement.c \
+	tests/unit/controlplane/test_problems.c \
 	tests/unit/controlplane/test_replicas.c \
 	tests/unit/controlplane/test_schedules.c \
 	tests/unit/controlplane/test_reconciler.c tests/unit/controlplane/test_scheduler.c \

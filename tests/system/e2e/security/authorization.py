@@ -24,7 +24,8 @@ ALLOWED = {
     "read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
         GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
-        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services""",
+        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
+        GET problems""",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},

@@ -1,0 +1,385 @@
+#include "controlplane/decide/problems.h"
+
+#include "base/message.h"
+#include "controlplane/decide/tolerance.h"
+#include "model/advice.h"
+#include "model/json/json.h"
+#include "model/limits.h"
+#include "raft_fsm/access.h"
+#include "raft_fsm/data_locations.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/runs.h"
+
+#include <string.h>
+
+#define CHILD(state) BROOD__CHILD_STATE__##state
+#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
+#define READ BROOD__RULE__RIGHT__READ
+
+#define LOOP_CRASHES 2       /* one crash that a restart repairs needs no operator */
+#define CHILDREN_IN_DETAIL 5 /* that the sentence about a node names */
+
+enum phase { NODES, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
+
+struct problem_search {
+    const Brood__Token *token;
+    uint64_t now_ms;
+    GPtrArray *items;  /* Brood__ClusterProblem */
+    GTree *counts;     /* code → Brood__CountEntry */
+    GHashTable *nodes; /* name of a silent or lost node → its item, or NULL if that is omitted */
+    uint32_t omitted;
+    enum phase phase;
+    char *after; /* where the phase continues; NULL: at its beginning */
+
+    /* Valid during a step. */
+    const struct state *state;
+    size_t examined;
+};
+
+/* ------------------------------------------------------------------ the result */
+
+/* Counts a problem, and returns its item for the caller to complete; NULL if it is omitted. */
+static Brood__ClusterProblem *add(struct problem_search *search, const char *code,
+                                  const char *subject_type, const char *subject)
+{
+    Brood__CountEntry *count = g_tree_lookup(search->counts, code);
+    if (count == NULL) {
+        count = message_new(&brood__count_entry__descriptor);
+        count->key = g_strdup(code);
+        g_tree_insert(search->counts, count->key, count);
+    }
+    if (++count->value > PROBLEMS_PER_CODE_MAX) {
+        search->omitted++;
+        return NULL;
+    }
+    Brood__ClusterProblem *problem = message_new(&brood__cluster_problem__descriptor);
+    problem->id = g_strconcat(subject_type, "/", subject, NULL);
+    problem->code = g_strdup(code);
+    problem->subject_type = g_strdup(subject_type);
+    problem->subject = g_strdup(subject);
+    g_ptr_array_add(search->items, problem);
+    return problem;
+}
+
+/* For a problem that its subject can have beside another one. */
+static void qualify_id(Brood__ClusterProblem *problem)
+{
+    g_autofree char *id = problem->id;
+    problem->id = g_strconcat(id, *problem->subject != '\0' ? "/" : "", problem->code, NULL);
+}
+
+static void add_child_name(Brood__ClusterProblem *problem, const char *name)
+{
+    if (problem->child_count++ >= PROBLEMS_CHILDREN_MAX) return;
+    problem->children = g_renew(char *, problem->children, problem->n_children + 1);
+    problem->children[problem->n_children++] = g_strdup(name);
+}
+
+static char *state_and_reason(const char *state, const char *reason)
+{
+    bool known = reason != NULL && *reason != '\0';
+    return g_strconcat(state, ": ", known ? reason : "no reason is known yet", NULL);
+}
+
+/* Counts the work of a visitor. Returns false if the step has to end after this record. */
+static bool may_continue(struct problem_search *search, const char *name, size_t records)
+{
+    search->examined += records;
+    if (search->examined < PROBLEMS_STEP_RECORDS) return true;
+    search->after = g_strdup(name);
+    return false;
+}
+
+/* ------------------------------------------------------------------ all but children */
+
+void problem_search_add_alarm(struct problem_search *search, const Brood__Alarm *alarm)
+{
+    if (strcmp(alarm->code, "nodes_lost") == 0 || strcmp(alarm->code, "data_unavailable") == 0)
+        return;
+    g_autofree char *server = g_strdup_printf("%" G_GUINT64_FORMAT, alarm->server);
+    Brood__ClusterProblem *problem = NULL;
+    if (alarm->has_server) problem = add(search, alarm->code, "server", server);
+    else if (alarm->node != NULL) problem = add(search, alarm->code, "node", alarm->node);
+    else problem = add(search, alarm->code, "cluster", "");
+    if (problem == NULL) return;
+    qualify_id(problem);
+    problem->alarm = true;
+    problem->detail = g_strdup(alarm->detail);
+    problem->advice = g_strdup(alarm->advice);
+}
+
+static bool judge_node(const struct node_record *node, void *data)
+{
+    struct problem_search *search = data;
+    bool lost = node->state == BROOD__NODE_STATE__NODE_LOST;
+    if (!lost && node->state != BROOD__NODE_STATE__NODE_SILENT)
+        return may_continue(search, node->name, 1);
+    Brood__ClusterProblem *problem =
+        add(search, lost ? "node_lost" : "node_silent", "node", node->name);
+    g_hash_table_insert(search->nodes, g_strdup(node->name), problem);
+    if (problem != NULL) {
+        problem->detail = state_and_reason(lost ? "lost" : "silent", node->reason);
+        problem->advice =
+            lost ? g_strconcat("start its agent again; if it is gone for good: brood nodes rm ",
+                               node->name, NULL)
+                 : g_strdup("look at its machine, its network and its agent");
+    }
+    return may_continue(search, node->name, 1);
+}
+
+/* One that an operator has paused, or that awaits promotion, has no failing child. */
+static bool judge_deployment(const struct deployment *deployment, void *data)
+{
+    struct problem_search *search = data;
+    const Brood__Deployment *head = deployment->head;
+    if (head->state != DEPLOYMENT(PAUSED) || head->n_failing == 0 ||
+        !access_deployment(search->state, search->token, READ, head->create_index, NULL))
+        return true;
+    Brood__ClusterProblem *problem = add(search, "deployment_paused", "deployment", head->id);
+    if (problem == NULL) return true;
+    problem->detail = state_and_reason("paused", head->reason);
+    problem->advice = advice_for_paused_deployment(head->id, head->awaits_promotion);
+    return true;
+}
+
+static bool judge_supervisor(const struct supervisor_record *supervisor, void *data)
+{
+    struct problem_search *search = data;
+    Brood__ClusterProblem *problem = NULL;
+    if (supervisor->reason[0] != '\0' &&
+        access_supervisor(search->token, READ, supervisor->name, NULL))
+        problem = add(search, "supervisor_failed", "supervisor", supervisor->name);
+    if (problem != NULL) {
+        problem->detail = g_strdup(supervisor->reason);
+        problem->advice = g_strdup("correct the cause, then start its children");
+    }
+    return may_continue(search, supervisor->name, 1);
+}
+
+static bool judge_service(const struct service_record *record, void *data)
+{
+    struct problem_search *search = data;
+    if (!access_service(search->token, READ, record, NULL))
+        return may_continue(search, record->name, 1);
+    message_autofree Brood__Service *service = service_describe(search->state, record);
+    Brood__ClusterProblem *problem =
+        service->mixed ? add(search, "service_mixed", "service", service->name) : NULL;
+    if (problem != NULL) {
+        problem->detail = advice_describe_mixed_service(service);
+        problem->advice = advice_for_mixed_service(service);
+    }
+    return may_continue(search, record->name, 1 + service->replicas);
+}
+
+/* ------------------------------------------------------------------ children */
+
+static Brood__Backoff backoff_of(const struct child_record *child)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return spec->backoff != NULL ? *spec->backoff : (Brood__Backoff)BROOD__BACKOFF__INIT;
+}
+
+/* It has ended well, and waits for backoff.min_ms. */
+static bool is_pausing(const struct child_record *child)
+{
+    return child->failure == FAILURE(NONE) && backoff_of(child).min_ms > 0;
+}
+
+/* The streak in the state is reset only when a process ends, so for a live one the clock decides
+ * whether it has run for backoff.reset_after_ms. */
+static bool is_in_crash_loop(const struct child_record *child, uint64_t now_ms)
+{
+    if (child->rare->streak == 0 || child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
+    /* A start that times out can last longer than reset_after_ms, so its streak stays at 1. */
+    if (child->spec->has_readiness &&
+        (child->rare->last_failure != NULL || child->failure == FAILURE(START_TIMEOUT)))
+        return true;
+    if (child->rare->streak < LOOP_CRASHES) return false;
+    Brood__Backoff backoff = backoff_of(child);
+    if (backoff.min_ms > 0 && child->has_exit && child->exit_code == 0) return false;
+    if (child->state == CHILD(PENDING) || child->state == CHILD(STARTING)) return true;
+    /* Otherwise the streak is an old one, which the loss of a node has left in place. */
+    uint64_t longest_wait_ms = MAX(LIMIT_RESTART_WAIT_MS, MAX(backoff.max_ms, backoff.min_ms));
+    bool follows_crash = child->started_at_ms < child->exit_at_ms + 2 * longest_wait_ms;
+    return follows_crash && now_ms < child->started_at_ms + (uint64_t)backoff.reset_after_ms;
+}
+
+/* Whether the revision was applied before `at_ms`. True if its events are no longer kept. */
+static bool is_before(const struct state *state, uint64_t revision, uint64_t at_ms)
+{
+    const struct events *events = state_events(state);
+    if (!events_reach_back_to(events, revision - 1)) return true;
+    uint64_t position = events_after(events, revision - 1);
+    return position < events_end_position(events) && events_at(events, position)->at_ms < at_ms;
+}
+
+/* A start begins with the assignment (whose revision is the epoch), an exit or a new process. */
+static bool is_slow_to_start(const struct problem_search *search, const struct child_record *child)
+{
+    uint64_t limit_ms = search->now_ms - MIN(search->now_ms, PROBLEMS_STARTING_MAX_MS);
+    return MAX(child->started_at_ms, child->exit_at_ms) < limit_ms &&
+           is_before(search->state, child->epoch, limit_ms);
+}
+
+/* One that is just being placed, started or stopped is not down yet. The failure of a job, or of
+ * one of its attempts, is a result: a job is down only if it cannot get a node, start or stop. */
+static bool is_down(const struct problem_search *search, const struct child_record *child)
+{
+    bool job = spec_is_job(child->spec), stuck = false;
+    switch (child->state) {
+    case CHILD(UNKNOWN):
+    case CHILD(LOST): return true;
+    case CHILD(FAILED): return !job;
+    case CHILD(BACKOFF): return !job && !is_pausing(child);
+    case CHILD(PENDING): stuck = child->reason[0] != '\0'; break;
+    case CHILD(STARTING): stuck = is_slow_to_start(search, child); break;
+    case CHILD(STOPPING): stuck = child->unkillable; break;
+    case CHILD(RUNNING): break;
+    default: return false;
+    }
+    return stuck || (!job && is_in_crash_loop(child, search->now_ms));
+}
+
+/* The code of the child's own problem, or NULL. */
+static const char *code_of(const struct problem_search *search, const struct child_record *child)
+{
+    if (child_awaits_data(child)) return "data_unavailable";
+    if (child->state == CHILD(UNKNOWN) && child->node != NULL &&
+        g_hash_table_contains(search->nodes, child->node) &&
+        !is_in_crash_loop(child, search->now_ms))
+        return NULL; /* the node's problem names it */
+    if (is_down(search, child)) return "child_down";
+    bool runs_old_spec = child->prefetch != NULL && child->prefetch->error != NULL;
+    if (runs_old_spec && child->state == CHILD(RUNNING) && !spec_is_job(child->spec))
+        return "fetch_failed";
+    return NULL;
+}
+
+static void add_child(struct problem_search *search, const struct child_record *child,
+                      const char *code)
+{
+    Brood__ClusterProblem *problem = add(search, code, "child", child->name);
+    if (problem == NULL) return;
+    const char *state = json_enum_name(&brood__child_state__descriptor, (int)child->state);
+    bool loops = is_in_crash_loop(child, search->now_ms);
+    if (loops && child->reason[0] == '\0')
+        problem->detail =
+            g_strdup_printf("%s: it has crashed %u times in a row", state, child->rare->streak);
+    else problem->detail = state_and_reason(state, child->reason);
+    if (child_awaits_data(child))
+        problem->advice = g_strdup("resolve what keeps it from starting; use --rebind only if its "
+                                   "data is lost, or you have copied it");
+    else if (loops || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
+             child->state == CHILD(STARTING))
+        problem->advice = g_strdup_printf("brood logs %s; brood show %s", child->name, child->name);
+    else problem->advice = g_strconcat("brood show ", child->name, NULL);
+}
+
+/* Nobody waits for the result of a scheduled run, unlike that of a job that was started by hand. */
+static void judge_scheduled_job(struct problem_search *search, const struct child_record *child)
+{
+    const Brood__Run *run = child_run(child, child->rare->failed_run);
+    if (run == NULL) return;
+    Brood__ClusterProblem *problem = add(search, "job_failed", "child", child->name);
+    if (problem == NULL) return;
+    qualify_id(problem);
+    g_autofree char *what = g_strdup_printf("run %" G_GUINT64_FORMAT " has failed", run->number);
+    problem->detail = state_and_reason(what, run->reason);
+    problem->advice = g_strdup_printf("brood logs %s --run %" G_GUINT64_FORMAT "; brood dismiss %s",
+                                      child->name, run->number, child->name);
+}
+
+/* The node whose silence or loss keeps the child from running, if there is one. */
+static const char *missing_node_of(const struct child_record *child)
+{
+    if (child->node != NULL) return child->state == CHILD(UNKNOWN) ? child->node : NULL;
+    if (!child_wants_to_run(child)) return NULL;
+    if (child_awaits_data(child)) return child_binding(child)->node;
+    return child->failure == FAILURE(LOST) ? child->previous_node : NULL;
+}
+
+static bool judge_child(const struct child_record *child, void *data)
+{
+    struct problem_search *search = data;
+    if (!access_child(search->token, READ, child, NULL))
+        return may_continue(search, child->name, 1);
+    const char *node = missing_node_of(child), *code = code_of(search, child);
+    Brood__ClusterProblem *cause = node != NULL ? g_hash_table_lookup(search->nodes, node) : NULL;
+    if (cause != NULL) add_child_name(cause, child->name);
+    if (code != NULL) add_child(search, child, code);
+    if (child->spec->scheduled) judge_scheduled_job(search, child);
+    return may_continue(search, child->name, 1);
+}
+
+/* ------------------------------------------------------------------ the search */
+
+static int compare_codes(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+struct problem_search *problem_search_new(const Brood__Token *token, uint64_t now_ms)
+{
+    struct problem_search *search = g_new0(struct problem_search, 1);
+    search->token = token;
+    search->now_ms = now_ms;
+    search->items = g_ptr_array_new();
+    search->counts = g_tree_new(compare_codes);
+    search->nodes = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return search;
+}
+
+bool problem_search_step(struct problem_search *search, const struct state *state)
+{
+    search->state = state;
+    search->examined = 0;
+    while (search->phase != DONE) {
+        g_autofree char *after = g_steal_pointer(&search->after);
+        switch (search->phase) {
+        case NODES: state_each_node(state, after, judge_node, search); break;
+        case DEPLOYMENTS: state_each_active_deployment(state, judge_deployment, search); break;
+        case SUPERVISORS: state_each_supervisor(state, after, judge_supervisor, search); break;
+        case SERVICES: state_each_service(state, after, judge_service, search); break;
+        case CHILDREN: state_each_child(state, after, judge_child, search); break;
+        case DONE: g_assert_not_reached();
+        }
+        if (search->after != NULL) return true;
+        search->phase++;
+    }
+    return false;
+}
+
+static void name_children_in_detail(Brood__ClusterProblem *problem)
+{
+    if (problem->child_count == 0) return;
+    g_autofree char *detail = problem->detail;
+    g_autofree char *names = node_names_text(
+        problem->children, MIN(problem->n_children, CHILDREN_IN_DETAIL), problem->child_count);
+    problem->detail = g_strconcat(detail, "; children that are down: ", names, NULL);
+}
+
+static gboolean collect_count(void *code, void *count, void *counts)
+{
+    (void)code;
+    g_ptr_array_add(counts, count);
+    return FALSE;
+}
+
+Brood__ClusterProblems *problem_search_finish(struct problem_search *search)
+{
+    Brood__ClusterProblems *problems = message_new(&brood__cluster_problems__descriptor);
+    g_autoptr(GPtrArray) counts = g_ptr_array_new();
+    g_tree_foreach(search->counts, collect_count, counts);
+    problems->counts = (Brood__CountEntry **)g_ptr_array_steal(counts, &problems->n_counts);
+    problems->items =
+        (Brood__ClusterProblem **)g_ptr_array_steal(search->items, &problems->n_items);
+    problems->omitted = search->omitted;
+    for (size_t i = 0; i < problems->n_items; i++)
+        name_children_in_detail(problems->items[i]);
+    g_ptr_array_unref(search->items);
+    g_tree_destroy(search->counts);
+    g_hash_table_unref(search->nodes);
+    g_free(search->after);
+    g_free(search);
+    return problems;
+}

@@ -1,0 +1,370 @@
+/* What counts as a problem, from the commands that lead to it. Time is a number here. */
+#include "base/message.h"
+#include "controlplane/decide/problems.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "tests/unit/controlplane/decisions.h"
+#include <string.h>
+
+#define SECOND UINT64_C(1000)
+#define DAY (86400 * SECOND)
+#define CHILD(state) BROOD__CHILD_STATE__##state
+#define REQUEST(name, kind) child_request(name, BROOD__CHILD_REQUEST__KIND__##kind, NULL)
+#define NODE_CHANGE(name, kind) node_change(name, BROOD__NODE_CHANGE__KIND__##kind)
+
+static uint64_t now_ms;
+static const Brood__Token *token;
+
+static void submit(Brood__Command *command)
+{
+    MESSAGE_SET(command, at_ms, now_ms);
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
+static void set_up_problems(void)
+{
+    set_up();
+    now_ms = 20000 * DAY;
+    token = NULL;
+    submit(register_node("n1", "n1", "boot"));
+}
+
+/* `fields` are further members of the spec, in JSON with ' for ". */
+static void put(const char *name, const char *fields)
+{
+    Brood__Command *command = put_child(name, "/bin/a");
+    g_autofree char *text = g_strdup_printf("{'name':'%s','command':['/bin/a']%s}", name, fields);
+    message_free(command->put_child->spec);
+    command->put_child->spec = message_of(&brood__child_spec__descriptor, text);
+    submit(command);
+}
+
+static void place(const char *name, const char *fields)
+{
+    put(name, fields);
+    submit(assign(state, name, "n1"));
+}
+
+static Brood__ChildStatus *status_in(Brood__Command *command)
+{
+    return command->report->report->children[0];
+}
+
+/* A new process starts now. */
+static Brood__Command *start(const char *name, Brood__ChildState reported)
+{
+    Brood__Command *command = report(state, name, reported, false);
+    MESSAGE_SET(status_in(command), started_at, now_ms);
+    return command;
+}
+
+/* A report about the process that was started last. */
+static Brood__Command *update(const char *name, Brood__ChildState reported)
+{
+    Brood__Command *command = report(state, name, reported, false);
+    status_in(command)->incarnation -= 1;
+    MESSAGE_SET(status_in(command), started_at, state_child(state, name)->started_at_ms);
+    return command;
+}
+
+/* The process exits now, and the child waits for its next start. */
+static void exit_with(const char *name, int code)
+{
+    Brood__Command *command = update(name, CHILD(BACKOFF));
+    Brood__ChildStatus *status = status_in(command);
+    status->last_exit = message_new(&brood__last_exit__descriptor);
+    MESSAGE_SET(status->last_exit, code, code);
+    MESSAGE_SET(status->last_exit, at, now_ms);
+    if (code != 0) MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
+    else MESSAGE_SET(status, good_ends, 1);
+    submit(command);
+}
+
+static Brood__ClusterProblems *complete(struct problem_search *search)
+{
+    while (problem_search_step(search, state))
+        continue;
+    return problem_search_finish(search);
+}
+
+static Brood__ClusterProblems *find(void)
+{
+    return complete(problem_search_new(token, now_ms));
+}
+
+/* "ID=CODE[CHILD,…]" of each, separated by spaces. Frees `problems`; the text is static. */
+static const char *summary(Brood__ClusterProblems *problems)
+{
+    static char result[1000];
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = 0; i < problems->n_items; i++) {
+        const Brood__ClusterProblem *problem = problems->items[i];
+        ck_assert(*problem->detail != '\0' && *problem->advice != '\0');
+        g_string_append_printf(text, "%s%s=%s", i > 0 ? " " : "", problem->id, problem->code);
+        for (size_t j = 0; j < problem->n_children; j++)
+            g_string_append_printf(text, "%c%s", j == 0 ? '[' : ',', problem->children[j]);
+        if (problem->n_children > 0) g_string_append_c(text, ']');
+    }
+    g_strlcpy(result, text->str, sizeof result);
+    message_free(problems);
+    return result;
+}
+
+#define ck_problems(wanted) ck_assert_str_eq(summary(find()), wanted)
+
+START_TEST(what_has_just_begun_is_no_problem)
+{
+    put("pending", "");
+    place("starting", "");
+    place("stopping", "");
+    submit(start("stopping", CHILD(RUNNING)));
+    submit(REQUEST("stopping", STOP));
+    submit(update("stopping", CHILD(STOPPING)));
+    now_ms += PROBLEMS_STARTING_MAX_MS - SECOND;
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(what_is_stuck_is_a_problem_though_it_never_ran)
+{
+    put("a", ",'placement':{'require':['planet == mars']}");
+    round_at(now_ms);
+    place("b", "");
+    Brood__Command *unkillable = start("b", CHILD(STOPPING));
+    MESSAGE_SET(status_in(unkillable), unkillable, true);
+    submit(unkillable);
+    place("c", "");
+    place("d", "");
+    submit(start("d", CHILD(STARTING)));
+    now_ms += PROBLEMS_STARTING_MAX_MS + SECOND;
+    Brood__Command *progress = update("d", CHILD(STARTING));
+    status_in(progress)->status_text = g_strdup("still loading");
+    submit(progress);
+    place("e", "");
+    ck_problems("child/a=child_down child/b=child_down child/c=child_down child/d=child_down");
+}
+END_TEST
+
+START_TEST(a_pause_after_a_success_is_no_problem)
+{
+    place("a", ",'backoff':{'min_ms':60000}");
+    submit(start("a", CHILD(RUNNING)));
+    exit_with("a", _i);
+    ck_problems(_i == 0 ? "" : "child/a=child_down");
+}
+END_TEST
+
+static void crash_twice(const char *name)
+{
+    place(name, "");
+    for (int i = 0; i < 2; i++) {
+        submit(start(name, CHILD(RUNNING)));
+        ck_problems(""); /* one crash is not a loop */
+        now_ms += SECOND;
+        exit_with(name, 1);
+        now_ms += SECOND;
+    }
+}
+
+START_TEST(a_crash_loop_is_one_problem_until_the_child_has_run_long_enough)
+{
+    crash_twice("a");
+    ck_problems("child/a=child_down");
+    submit(start("a", CHILD(STARTING)));
+    ck_problems("child/a=child_down");
+    submit(update("a", CHILD(RUNNING)));
+    now_ms += 10 * SECOND - 1;
+    ck_problems("child/a=child_down");
+    now_ms += 1;
+    ck_problems("");
+    submit(update("a", CHILD(STOPPING)));
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(a_crash_loop_ends_when_the_child_is_stopped)
+{
+    crash_twice("a");
+    submit(start("a", CHILD(RUNNING)));
+    submit(REQUEST("a", STOP));
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(an_old_crash_loop_does_not_return_on_another_node)
+{
+    crash_twice("a");
+    submit(start("a", CHILD(RUNNING)));
+    now_ms += DAY;
+    submit(register_node("n2", "n2", "boot"));
+    submit(NODE_CHANGE("n1", LOST));
+    submit(assign(state, "a", "n2"));
+    submit(start("a", CHILD(RUNNING)));
+    ck_problems("node/n1=node_lost");
+}
+END_TEST
+
+START_TEST(starts_that_time_out_are_a_crash_loop)
+{
+    place("a", ",'ready':{'type':'notify'}");
+    submit(start("a", CHILD(STARTING)));
+    now_ms += 30 * SECOND;
+    exit_with("a", 1);
+    Brood__Command *again = start("a", CHILD(STARTING));
+    status_in(again)->last_failure = g_strdup("not ready in time");
+    submit(again);
+    now_ms += 20 * SECOND;
+    ck_problems("child/a=child_down");
+    submit(update("a", CHILD(RUNNING)));
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(a_missing_node_names_the_children_that_are_down)
+{
+    submit(register_node("n2", "n2", "boot"));
+    run_child(state, "a", "n1");
+    run_child(state, "b", "n1");
+    run_child(state, "c", "n2");
+    submit(NODE_CHANGE("n1", SILENT));
+    ck_problems("node/n1=node_silent[a,b]");
+    submit(NODE_CHANGE("n1", LOST));
+    submit(assign(state, "a", "n2"));
+    ck_problems("node/n1=node_lost[b] child/b=child_down");
+    message_autofree Brood__ClusterProblems *problems = find();
+    ck_assert(g_str_has_suffix(problems->items[0]->detail, "; children that are down: b"));
+}
+END_TEST
+
+START_TEST(only_a_job_with_a_schedule_is_a_problem_when_it_fails)
+{
+    place("once", ",'restart':'temporary'");
+    put("nightly", ",'restart':'temporary','schedule':{'cron':'@daily'}");
+    submit(REQUEST("nightly", TRIGGER));
+    submit(assign(state, "nightly", "n1"));
+    submit(report(state, "once", CHILD(FAILED), true));
+    submit(report(state, "nightly", CHILD(FAILED), true));
+    ck_problems("child/nightly/job_failed=job_failed");
+    submit(REQUEST("nightly", TRIGGER));
+    submit(assign(state, "nightly", "n1"));
+    ck_problems("child/nightly/job_failed=job_failed");
+    submit(_i == 0 ? REQUEST("nightly", DISMISS)
+                   : report(state, "nightly", CHILD(COMPLETED), true));
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(a_deployment_is_a_problem_if_a_failure_has_paused_it)
+{
+    submit(apply_manifest("{'update':{'on_failure':'pause'},"
+                          "'children':[{'name':'a','restart':'temporary','command':['/bin/a']}]}"));
+    uint64_t number = state_revision(state);
+    submit(assign(state, "a", "n1"));
+    if (_i == 0) submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
+    else submit(report(state, "a", CHILD(FAILED), true));
+    ck_assert_int_eq(state_deployment(state, number)->head->state, DEPLOYMENT(PAUSED));
+    g_autofree char *wanted =
+        g_strdup_printf("deployment/d-%" G_GUINT64_FORMAT "=deployment_paused", number);
+    ck_problems(_i == 0 ? "" : wanted);
+}
+END_TEST
+
+static Brood__Command *release_of(const char *program)
+{
+    return apply_manifest("{'update':{},'children':[{'name':'web','count':2,'command':['%s']}]}",
+                          program);
+}
+
+START_TEST(a_service_on_mixed_revisions_is_a_problem_with_a_remedy)
+{
+    submit(release_of("/bin/a"));
+    uint64_t number = state_revision(state);
+    round_at(now_ms);
+    submit(start("web-0", CHILD(RUNNING)));
+    submit(start("web-1", CHILD(RUNNING)));
+    submit(deployment_timeout(number, state_revision(state), 0));
+    submit(release_of("/bin/b"));
+    number = state_revision(state);
+    ck_problems("");
+    submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT));
+    ck_problems("service/web=service_mixed");
+    message_autofree Brood__ClusterProblems *problems = find();
+    ck_assert_ptr_nonnull(strstr(problems->items[0]->advice, "brood rollback web --to 2"));
+}
+END_TEST
+
+START_TEST(each_alarm_is_one_problem_unless_it_counts_others)
+{
+    const char *alarms[] = {
+        "'code':'server_unreachable','server':2", "'code':'server_unreachable','server':3",
+        "'code':'agent_waits','node':'n1'", "'code':'moves_held'", "'code':'nodes_lost'"};
+    struct problem_search *search = problem_search_new(NULL, now_ms);
+    for (size_t i = 0; i < G_N_ELEMENTS(alarms); i++) {
+        g_autofree char *text = g_strdup_printf("{'detail':'d','advice':'a',%s}", alarms[i]);
+        message_autofree Brood__Alarm *alarm = message_of(&brood__alarm__descriptor, text);
+        problem_search_add_alarm(search, alarm);
+    }
+    ck_assert_str_eq(summary(complete(search)),
+                     "server/2/server_unreachable=server_unreachable "
+                     "server/3/server_unreachable=server_unreachable "
+                     "node/n1/agent_waits=agent_waits cluster/moves_held=moves_held");
+}
+END_TEST
+
+START_TEST(a_token_sees_only_the_children_in_its_scope)
+{
+    message_autofree Brood__Token *reader = message_of(
+        &brood__token__descriptor, "{'name':'t','rules':[{'right':'read','scope':'prefix:a'}]}");
+    run_child(state, "a", "n1");
+    run_child(state, "b", "n1");
+    submit(NODE_CHANGE("n1", LOST));
+    token = reader;
+    ck_problems("node/n1=node_lost[a] child/a=child_down");
+}
+END_TEST
+
+START_TEST(the_work_of_a_step_and_the_result_are_bounded)
+{
+    const unsigned count = PROBLEMS_PER_CODE_MAX + 5;
+    for (unsigned i = 0; i < count; i++) {
+        g_autofree char *name = g_strdup_printf("c%04u", i);
+        for (int step = 0; step < 2; step++) { /* without checking the invariants each time */
+            message_autofree Brood__Command *command =
+                step == 0 ? put_child(name, "/bin/a") : assign(state, name, "n1");
+            struct apply_result result;
+            state_apply(state, command, &result);
+            apply_result_clear(&result);
+        }
+    }
+    submit(NODE_CHANGE("n1", LOST));
+    struct problem_search *search = problem_search_new(NULL, now_ms);
+    ck_assert(problem_search_step(search, state));
+    message_autofree Brood__ClusterProblems *problems = complete(search);
+    ck_assert_uint_eq(problems->n_items, 1 + PROBLEMS_PER_CODE_MAX);
+    ck_assert_uint_eq(problems->omitted, 5);
+    ck_assert_str_eq(problems->counts[0]->key, "child_down");
+    ck_assert_uint_eq(problems->counts[0]->value, count);
+    ck_assert_uint_eq(problems->items[0]->n_children, PROBLEMS_CHILDREN_MAX);
+    ck_assert_uint_eq(problems->items[0]->child_count, count);
+}
+END_TEST
+
+TCase *problem_tests(void)
+{
+    TCase *tests = tcase_create("problems");
+    tcase_add_checked_fixture(tests, set_up_problems, tear_down);
+    tcase_add_test(tests, what_has_just_begun_is_no_problem);
+    tcase_add_test(tests, what_is_stuck_is_a_problem_though_it_never_ran);
+    tcase_add_loop_test(tests, a_pause_after_a_success_is_no_problem, 0, 2);
+    tcase_add_test(tests, a_crash_loop_is_one_problem_until_the_child_has_run_long_enough);
+    tcase_add_test(tests, a_crash_loop_ends_when_the_child_is_stopped);
+    tcase_add_test(tests, an_old_crash_loop_does_not_return_on_another_node);
+    tcase_add_test(tests, starts_that_time_out_are_a_crash_loop);
+    tcase_add_test(tests, a_missing_node_names_the_children_that_are_down);
+    tcase_add_loop_test(tests, only_a_job_with_a_schedule_is_a_problem_when_it_fails, 0, 2);
+    tcase_add_loop_test(tests, a_deployment_is_a_problem_if_a_failure_has_paused_it, 0, 2);
+    tcase_add_test(tests, a_service_on_mixed_revisions_is_a_problem_with_a_remedy);
+    tcase_add_test(tests, each_alarm_is_one_problem_unless_it_counts_others);
+    tcase_add_test(tests, a_token_sees_only_the_children_in_its_scope);
+    tcase_add_test(tests, the_work_of_a_step_and_the_result_are_bounded);
+    return tests;
+}
