@@ -5,6 +5,7 @@ cli_libcli_a_SOURCES = \
 	cli/command.c cli/command.h cli/command_list.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
+	cli/foreground.c cli/foreground.h \
 	cli/pages.c cli/pages.h \
 	cli/releases.c cli/releases.h \
 	cli/resource.c cli/resource.h \
@@ -30,6 +31,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/names.c \
 	cli/commands/next.c \
 	cli/commands/nodes.c \
+	cli/commands/notify.c \
 	cli/commands/rollback.c \
 	cli/commands/run.c \
 	cli/commands/runs.c \
@@ -44,6 +46,9 @@ cli_libcli_a_SOURCES = \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_vars.c cli/manifest/manifest_vars.h \
 	cli/manifest/plan_text.c cli/manifest/plan_text.h \
+	cli/notify/delivery.c cli/notify/delivery.h \
+	cli/notify/notification.c cli/notify/notification.h \
+	cli/notify/notifier.c cli/notify/notifier.h \
 	cli/options/config_file.c cli/options/config_file.h \
 	cli/options/field_options.c cli/options/field_options.h \
 	cli/options/options.c cli/options/options.h \

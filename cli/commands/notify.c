@@ -1,0 +1,248 @@
+/* notify: reports the cluster's problems, and their end, to a webhook or a program. What it has
+ * reported is stored in the metadata of a registered name; see docs/monitoring.md. */
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log/log.h"
+#include "cli/command.h"
+#include "cli/foreground.h"
+#include "cli/notify/delivery.h"
+#include "cli/notify/notifier.h"
+#include "model/limits.h"
+#include "model/spec/spec.h"
+
+#define URL_VARIABLE "WEBHOOK_URL"
+#define STATE_ADDRESS "notify.invalid" /* a name needs an address; this one marks it as ours */
+#define POLL_MIN_MS 100
+#define POLL_MAX_MS 5000
+#define REQUEST_LIMIT_MS 5000 /* longer than an election */
+#define LEARN_SERVERS_MS 60000
+#define REFRESH_MS 600000 /* of the name, which expires a day after the last refresh */
+
+static struct {
+    char *webhook_file, *state;
+    int64_t report_after_ms, resolve_after_ms, timeout_ms;
+} options = {.report_after_ms = 30000, .resolve_after_ms = 60000, .timeout_ms = 10000};
+
+static const struct cli_option notify_options[] = {
+    {"webhook-file", 0, OPTION_TEXT(&options.webhook_file, "FILE"),
+     "Read the webhook's URL from this file (default: $" URL_VARIABLE ")"},
+    {"report-after", 0, OPTION_DURATION(&options.report_after_ms),
+     "How long a problem must last to be reported (default: 30s)"},
+    {"resolve-after", 0, OPTION_DURATION(&options.resolve_after_ms),
+     "How long a problem must be absent to count as resolved (default: 1m)"},
+    {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
+     "Time limit for one delivery (default: 10s)"},
+    {"state", 0, OPTION_TEXT(&options.state, "NAME"),
+     "The registered name that stores what was reported (default: $BROOD_NAME-state)"},
+    {0},
+};
+
+struct follower {
+    struct api *api;
+    struct notifier *notifier;
+    struct delivery *delivery;
+    const char *state_name, *state_path;
+    cJSON *stored;     /* the `meta` that the cluster has; NULL: not known */
+    bool loaded;       /* the predecessor's state has been read */
+    char *store_error; /* why writes have been failing; NULL if the last one succeeded */
+    bool is_blind;     /* the last attempt to read the problems failed */
+    int64_t refresh_at_ms, learn_at_ms;
+};
+
+static bool send_request(struct follower *follower, const char *method, const char *path,
+                         const char *body, struct api_response *response)
+{
+    api_limit(follower->api, REQUEST_LIMIT_MS);
+    return api_send(follower->api,
+                    &(struct api_request){.method = method, .path = path, .body = body}, response);
+}
+
+/* For a response that has a good status, but the wrong content. Takes `error`; returns false. */
+static bool reject_response(struct api_response *response, char *error)
+{
+    response->exit_code = EXIT_FAILED;
+    response->error = error;
+    return false;
+}
+
+static bool load_state(struct follower *follower, struct api_response *response)
+{
+    if (send_request(follower, "GET", follower->state_path, NULL, response)) {
+        if (!json_is(response->json, "address", STATE_ADDRESS))
+            return reject_response(
+                response, g_strdup_printf("the name '%s' is in use; choose another with --state",
+                                          follower->state_name));
+        if (!notifier_restore(follower->notifier, json_member(response->json, "meta")))
+            g_warning("a part of '%s' is not understood; messages may be repeated",
+                      follower->state_name);
+    } else if (!json_is(response->json, "code", "not_found")) {
+        return false;
+    }
+    follower->loaded = true;
+    g_message("following problems; the state is in the name '%s'", follower->state_name);
+    return true;
+}
+
+/* A failure does not hold up messages: the next call tries again. */
+static void store_state(struct follower *follower)
+{
+    if (!follower->loaded) return;
+    g_autoptr(cJSON) body = cJSON_CreateObject();
+    cJSON *meta = json_put(body, "meta", notifier_save(follower->notifier));
+    if (cJSON_Compare(meta, follower->stored, true) && monotonic_ms() < follower->refresh_at_ms)
+        return;
+    cJSON_AddStringToObject(body, "address", STATE_ADDRESS);
+    cJSON_AddNumberToObject(body, "ttl_ms", LIMIT_NAME_TTL_MAX_MS);
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    g_auto(api_response) response = {0};
+    g_clear_pointer(&follower->stored, cJSON_Delete);
+    if (send_request(follower, "PUT", follower->state_path, text, &response)) {
+        follower->stored = cJSON_DetachItemViaPointer(body, meta);
+        follower->refresh_at_ms = monotonic_ms() + REFRESH_MS;
+        g_clear_pointer(&follower->store_error, g_free);
+    } else if (follower->store_error == NULL) {
+        follower->store_error = g_strdup_printf("cannot store what was reported in '%s': %s",
+                                                follower->state_name, response.error);
+        g_warning("%s", follower->store_error);
+    }
+}
+
+static bool read_problems(struct follower *follower, struct api_response *response)
+{
+    if (!follower->loaded && !load_state(follower, response)) return false;
+    if (!send_request(follower, "GET", "/v1/problems", NULL, response)) return false;
+    return (cJSON_IsArray(json_member(response->json, "items")) &&
+            cJSON_IsObject(json_member(response->json, "counts"))) ||
+           reject_response(response, g_strdup("the response has no list of problems"));
+}
+
+static void add_read_failure(cJSON *problems, const struct api_response *response)
+{
+    if (response->exit_code == EXIT_NO_SERVER || response->status >= 500) {
+        notifier_add_own_problem(problems, NOTIFIER_OUTAGE_ID, "cluster_unavailable",
+                                 response->error,
+                                 "Check the servers. Until a leader responds, no other problem is "
+                                 "detected and nothing fails over.");
+    } else {
+        notifier_add_own_problem(problems, "notifier/read", "notifier_cannot_read", response->error,
+                                 "Check the token and the options of brood notify. No other "
+                                 "problem is reported until then.");
+    }
+}
+
+/* Returns whether a leader has listed the problems. */
+static bool observe(struct follower *follower)
+{
+    g_auto(api_response) response = {0};
+    bool complete = read_problems(follower, &response);
+    g_autoptr(cJSON) problems =
+        complete ? cJSON_DetachItemFromObjectCaseSensitive(response.json, "items")
+                 : cJSON_CreateArray();
+    if (!complete) {
+        if (!follower->is_blind) g_warning("cannot read the problems: %s", response.error);
+        add_read_failure(problems, &response);
+    } else if (follower->store_error != NULL) {
+        notifier_add_own_problem(problems, "notifier/store", "notifier_cannot_store",
+                                 follower->store_error,
+                                 "Check the token of brood notify. After a restart it will repeat "
+                                 "messages, and miss the end of problems.");
+    }
+    follower->is_blind = !complete;
+    notifier_observe(follower->notifier, problems,
+                     complete ? json_member(response.json, "counts") : NULL,
+                     (uint64_t)monotonic_ms(), clock_wall_ms());
+    return complete;
+}
+
+/* Returns whether a message was delivered. */
+static bool deliver_next(struct follower *follower)
+{
+    g_autoptr(GError) error = NULL;
+    g_autoptr(cJSON) message = notifier_next(follower->notifier, (uint64_t)monotonic_ms());
+    if (message == NULL) return false;
+    bool succeeded = delivery_send(follower->delivery, message, options.timeout_ms, &error);
+    notifier_delivered(follower->notifier, succeeded, (uint64_t)monotonic_ms());
+    const char *title = json_string(message, "title");
+    if (succeeded) g_message("sent \"%s\"", title);
+    else g_warning("could not send \"%s\", and will try again: %s", title, error->message);
+    return succeeded;
+}
+
+static void follow(struct follower *follower)
+{
+    int64_t poll_ms =
+        CLAMP(MIN(options.report_after_ms, options.resolve_after_ms) / 4, POLL_MIN_MS, POLL_MAX_MS);
+    while (!foreground_is_stopping()) {
+        bool has_leader = observe(follower);
+        if (has_leader && monotonic_ms() >= follower->learn_at_ms) {
+            api_learn_servers(follower->api);
+            follower->learn_at_ms = monotonic_ms() + LEARN_SERVERS_MS;
+        }
+        do { /* stores before each delivery and after it, also when stopping */
+            if (has_leader) store_state(follower);
+        } while (!foreground_is_stopping() && deliver_next(follower));
+        foreground_sleep(poll_ms);
+    }
+}
+
+static struct delivery *open_delivery(const struct invocation *call, GError **error)
+{
+    bool has_command = call->rest != NULL && call->rest[0] != NULL;
+    g_autofree char *url = NULL;
+    if (has_command && options.webhook_file == NULL) return delivery_open_program(call->rest);
+    if (options.webhook_file == NULL) url = g_strdup(g_getenv(URL_VARIABLE));
+    if (has_command || (options.webhook_file == NULL && url == NULL)) {
+        error_set(error, ERROR_INVALID,
+                  "give either a COMMAND, or a URL in --webhook-file or $" URL_VARIABLE);
+        return NULL;
+    }
+    if (url == NULL && !g_file_get_contents(options.webhook_file, &url, NULL, error)) return NULL;
+    struct delivery *delivery = delivery_open_webhook(api_loop(call->api), g_strstrip(url), error);
+    g_prefix_error(error, "%s: ", options.webhook_file != NULL ? "--webhook-file" : URL_VARIABLE);
+    return delivery;
+}
+
+static int run_notify(const struct invocation *call)
+{
+    g_autoptr(GError) error = NULL;
+    struct fault fault;
+    const char *child = g_getenv("BROOD_NAME");
+    g_autofree char *name = options.state != NULL
+                                ? g_strdup(options.state)
+                                : g_strconcat(child != NULL ? child : "notify", "-state", NULL);
+    if (!name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "--state: %s", fault.detail);
+    if (options.timeout_ms == 0) return command_fail(EXIT_USAGE, "--timeout must be above 0");
+    g_autofree char *path = api_path("/v1/names/", name, "");
+    struct follower follower = {.api = call->api,
+                                .delivery = open_delivery(call, &error),
+                                .state_name = name,
+                                .state_path = path};
+    if (follower.delivery == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
+    follower.notifier =
+        notifier_new((uint64_t)options.report_after_ms, (uint64_t)options.resolve_after_ms);
+    log_start("notify");
+    foreground_begin(api_loop(call->api));
+    follow(&follower);
+    foreground_end();
+    delivery_close(follower.delivery);
+    notifier_free(follower.notifier);
+    cJSON_Delete(follower.stored);
+    g_free(follower.store_error);
+    return EXIT_DONE;
+}
+
+const struct command notify_command = {
+    .name = "notify",
+    .summary = "Report problems to a webhook or a program",
+    .usage = "[OPTION...] [-- COMMAND...]",
+    .description =
+        "Sends one message when a problem begins and one when it ends, until it is stopped.\n"
+        "COMMAND gets each message as JSON on its standard input, and in BROOD_NOTIFY_*\n"
+        "variables. Without COMMAND, the message is posted to the webhook. Run this as a\n"
+        "child, so that the cluster has one. See docs/monitoring.md.\n\n"
+        "  brood notify --webhook-file /etc/brood/chat-url\n"
+        "  brood notify -- sh -c 'logger -t brood \"$BROOD_NOTIFY_TITLE\"'",
+    .options = {notify_options},
+    .has_rest = true,
+    .run = run_notify,
+};

@@ -1,0 +1,19 @@
+/* notification.h — the JSON and the text of a message of `brood notify`. Pure. */
+#ifndef BROOD_CLI_NOTIFY_NOTIFICATION_H
+#define BROOD_CLI_NOTIFY_NOTIFICATION_H
+
+#include "model/json/json_tree.h"
+#include <stdint.h>
+
+/* The beginning or the end of a problem. */
+struct notification_change {
+    const cJSON *problem; /* an item of GET /v1/problems; the descriptive members may be missing */
+    uint64_t since_ms;    /* when it was first seen, from 1970; identifies this occurrence */
+    bool resolved;
+};
+
+/* A message about one change, or a summary of several, as in docs/monitoring.md. The caller owns
+ * it. */
+cJSON *notification_new(const struct notification_change *changes, size_t count);
+
+#endif
