@@ -6,14 +6,16 @@
 # - In a request schema, `required` lists only what the server requires. In a response schema, it lists every field that is always
 #   present, also if it may be null (`nullable`).
 # - An object X that is both sent and returned has two schemas: X, and StoredX, which is `allOf` X with a longer `required`.
+#   X itself is not `nullable`; the property that refers to it may be.
 # - The default of a property is written `x-default`: generators make a property with `default` mandatory, or send it unasked.
 #   Query parameters use `default`.
-# - A response has one schema, never `oneOf`. If a query parameter selects another, `x-schema-with` maps the parameter to it.
+# - There is no `oneOf`. A value with several types has no `type`, and lists them in `x-one-of`. If a query parameter selects another
+#   response schema, `x-schema-with` maps the parameter to it.
 openapi: "3.0.3"
 info:
   title: brood
   version: "1"
-  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other."
+  description: "A distributed supervisor. It runs each named operating-system process on one of many nodes, and finds and restarts it by name. Any server accepts requests, and forwards writes and current reads to the leader. Every response has the headers X-Brood-Index (the revision that it reflects), X-Brood-Leader, X-Brood-Last-Contact-Ms and X-Request-Id. Errors are problem documents (RFC 9457). Durations and sizes have their unit in the field name; times are RFC 3339 in UTC. Unknown fields and query parameters are errors, except in what agents and servers send to each other. `x-default` is the value of a field that a request omits, and `x-one-of` lists the types of a field that has several. A few query parameters change the type of the response, as `x-schema-with` and the description of the response say; a generated client must then decode the body itself."
 servers:
   - url: "{scheme}://{address}"
     description: "Any server"
@@ -376,7 +378,7 @@ paths:
             example: {"strategy": "one_for_one", "max_children": 10, "max_restarts": 5, "max_seconds": 60, "on_limit": "stop_child"}
       responses:
         "200":
-          description: "Updated or unchanged. With `dry_run`: the plan"
+          description: "Updated or unchanged. With `dry_run`: a Step"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Created"
@@ -549,7 +551,7 @@ paths:
             example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent"}
       responses:
         "200":
-          description: "Updated or unchanged; compare the generation. With `dry_run`: the plan"
+          description: "Updated or unchanged; compare the generation. With `dry_run`: a PlanStep"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/PlanStep"}}}}
         "201":
           description: "Created"
@@ -587,7 +589,7 @@ paths:
         - {"$ref": "#/components/parameters/If-None-Match-on-read"}
       responses:
         "200":
-          description: "The child, with all defaults filled in"
+          description: "The child, with all defaults filled in. With `explain`: a Placing"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"explain": {"$ref": "#/components/schemas/Placing"}}}}
         "304": {"$ref": "#/components/responses/NotModified"}
         "307": {"$ref": "#/components/responses/Redirect"}
@@ -943,7 +945,7 @@ paths:
             example: {"command": ["/bin/true"], "restart": "temporary", "time_limit_ms": 3600000, "retries": 2}
       responses:
         "200":
-          description: "The child. With `dry_run`: the plan"
+          description: "The child. With `dry_run`: a PlanStep"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/PlanStep"}}}}
         "201":
           description: "Created"
@@ -975,7 +977,7 @@ paths:
         - {"name": "run", "in": "query", "description": "Respond with this one alone", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
-          description: "Newest first"
+          description: "Newest first. With `run`: one Run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RunList"}, "x-schema-with": {"run": {"$ref": "#/components/schemas/Run"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1195,7 +1197,7 @@ paths:
         - {"name": "generation", "in": "query", "description": "Answer with this one alone", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
-          description: "Newest first"
+          description: "Newest first. With `generation`: one Generation"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GenerationList"}, "x-schema-with": {"generation": {"$ref": "#/components/schemas/Generation"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1366,7 +1368,7 @@ paths:
         - {"name": "generation", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
-          description: "Newest first"
+          description: "Newest first. With `generation`: one Generation"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/GenerationList"}, "x-schema-with": {"generation": {"$ref": "#/components/schemas/Generation"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1641,7 +1643,7 @@ paths:
             example: {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 30000}
       responses:
         "200":
-          description: "Refreshed, or changed. With `dry_run`: the plan"
+          description: "Refreshed, or changed. With `dry_run`: a Step"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Registered"
@@ -2145,7 +2147,7 @@ paths:
         content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": "#!/bin/sh\necho hello\n"}}
       responses:
         "200":
-          description: "The cluster had it. With `dry_run`: the plan"
+          description: "The cluster had it. With `dry_run`: a Step"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobRecord"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Stored"
@@ -3256,20 +3258,20 @@ components:
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         cwd: {"type": "string", "nullable": true}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
         umask: {"type": "string", "x-default": "0022"}
         env_files: {"type": "array", "description": "Absolute paths, read on the node; they override env. With `-` in front, a file may be missing", "maxItems": 32, "items": {"type": "string"}}
         directories: {"type": "array", "description": "Made before each start, for the child’s user", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}}
-        process: {"$ref": "#/components/schemas/ProcessSpec"}
-        sandbox: {"$ref": "#/components/schemas/Sandbox"}
-        hooks: {"$ref": "#/components/schemas/Hooks"}
-        reload: {"$ref": "#/components/schemas/ReloadSpec"}
+        process: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/ProcessSpec"}]}
+        sandbox: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Sandbox"}]}
+        hooks: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Hooks"}]}
+        reload: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/ReloadSpec"}]}
         stop_mode: {"type": "string", "description": "Who gets stop_signal first", "enum": ["main", "all"], "x-default": "main"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent"}
-        schedule: {"$ref": "#/components/schemas/Schedule"}
+        schedule: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Schedule"}]}
         success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer", "format": "int64"}}
         success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
         shutdown_ms: {"type": "integer", "format": "int64", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "x-default": 5000}
@@ -3278,7 +3280,7 @@ components:
         backoff: {"$ref": "#/components/schemas/Backoff"}
         restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
         ready: {"$ref": "#/components/schemas/ReadyCheck"}
-        health: {"$ref": "#/components/schemas/HealthCheck"}
+        health: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/HealthCheck"}]}
         ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer", "format": "int64"}}
         groups: {"type": "array", "items": {"type": "string"}}
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
@@ -3290,7 +3292,7 @@ components:
         keep_runs: {"type": "integer", "format": "int64", "description": "How many ended runs are remembered, 1 to 1000", "x-default": 10}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "x-default": false}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "x-default": 5000}
-        limits: {"$ref": "#/components/schemas/Limits"}
+        limits: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Limits"}]}
         logs: {"$ref": "#/components/schemas/LogLimits"}
     SecretState:
       type: object
@@ -3311,7 +3313,6 @@ components:
     ProcessSpec:
       type: object
       description: "Attributes of the child’s processes"
-      nullable: true
       additionalProperties: false
       properties:
         expand_variables: {"type": "boolean", "description": "Replace $X and ${X} in commands on the node, as systemd does", "x-default": false}
@@ -3327,7 +3328,6 @@ components:
     Sandbox:
       type: object
       description: "Confinement of the child’s processes"
-      nullable: true
       additionalProperties: false
       properties:
         no_new_privileges: {"type": "boolean", "description": "Ignore set-user-ID bits and file capabilities", "x-default": false}
@@ -3337,7 +3337,6 @@ components:
     Hooks:
       type: object
       description: "Each list runs in order, up to the first failure"
-      nullable: true
       additionalProperties: false
       properties:
         before_start: {"type": "array", "description": "A failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
@@ -3347,7 +3346,6 @@ components:
     ReloadSpec:
       type: object
       description: "How the child is reloaded"
-      nullable: true
       additionalProperties: false
       properties:
         commands: {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
@@ -3355,7 +3353,6 @@ components:
         config_version: {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}
     Schedule:
       type: object
-      nullable: true
       additionalProperties: false
       description: "Makes the child a job that runs at these times (docs/schedules.md). It has either cron or every_ms"
       properties:
@@ -3387,17 +3384,16 @@ components:
         type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}
         timeout_ms: {"type": "integer", "format": "int64", "x-default": 30000}
         stable_ms: {"type": "integer", "format": "int64", "x-default": 0}
-        port: {"description": "A label from ports, or a port number. The listening process must belong to the child", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
+        port: {"description": "A label from ports, or a port number. The listening process must belong to the child", "x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
         path: {"type": "string", "x-default": "/"}
         command: {"type": "array", "items": {"type": "string"}}
         host: {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}
     HealthCheck:
       type: object
-      nullable: true
       description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures"
       properties:
         type: {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "x-default": "http"}
-        port: {"description": "Same as in ready", "oneOf": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
+        port: {"description": "Same as in ready", "x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
         path: {"type": "string", "x-default": "/"}
         command: {"type": "array", "items": {"type": "string"}}
         interval_ms: {"type": "integer", "format": "int64", "x-default": 5000}
@@ -3416,7 +3412,6 @@ components:
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"]}
     Limits:
       type: object
-      nullable: true
       description: "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force"
       properties:
         memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "nullable": true}
@@ -3635,7 +3630,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"oneOf": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     Pace:
       type: object
@@ -4034,7 +4029,7 @@ components:
         - {"$ref": "#/components/schemas/ChildSpec"}
         - type: object
           properties:
-            count: {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "oneOf": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}
+            count: {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}
             after: {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}
             start_first: {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}
     Plan:

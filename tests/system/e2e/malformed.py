@@ -82,7 +82,7 @@ def bad_bodies(top, example):
     # Of fields and enum values that a later release may send.
     tolerant = top.get("additionalProperties") is True
     for pointer, schema, value, whole in places(top, example):
-        wrong = [True, []] if "oneOf" in schema else OTHER_TYPES.get(schema.get("type"), [])
+        wrong = [True, []] if "x-one-of" in schema else OTHER_TYPES.get(schema.get("type"), [])
         for bad in wrong + ([] if tolerant and "enum" in schema else out_of_bounds(schema)):
             yield pointer, whole(bad)
         for name in schema.get("required", []):

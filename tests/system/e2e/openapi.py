@@ -48,8 +48,8 @@ def strict(schema):
     for key in ("items", "additionalProperties"):
         if isinstance(schema.get(key), dict):
             made[key] = strict(schema[key])
-    if "oneOf" in schema:
-        made["oneOf"] = [strict(inner) for inner in schema["oneOf"]]
+    if "x-one-of" in schema:
+        made["oneOf"] = [strict(inner) for inner in schema["x-one-of"]]
     return made
 
 

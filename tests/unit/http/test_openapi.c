@@ -133,7 +133,7 @@ static void check_conventions(const cJSON *item, const char *path)
     ck_assert_msg(!g_str_has_prefix(path, "/components/schemas/") ||
                       !g_str_has_suffix(path, "/default"),
                   "%s: write x-default", path);
-    ck_assert_msg(!g_str_has_suffix(path, "/schema/oneOf"), "%s: write x-schema-with", path);
+    ck_assert_msg(!g_str_has_suffix(path, "/oneOf"), "%s: write x-one-of or x-schema-with", path);
     cJSON_ArrayForEach(inner, item)
     {
         g_autofree char *below = g_strconcat(path, "/", inner->string, NULL);
