@@ -16,6 +16,7 @@ base_libbase_a_SOURCES = \
 	base/little_endian.h \
 	base/message.c base/message.h \
 	base/origin.c base/origin.h \
+	base/proxy.c base/proxy.h \
 	base/random.c base/random.h \
 	base/shared_string.c base/shared_string.h \
 	base/time_zone.c base/time_zone.h \

@@ -30,6 +30,14 @@ bool origin_is_same(const char *origin, const char *host)
     return site != NULL && host != NULL && g_ascii_strcasecmp(site + strlen("://"), host) == 0;
 }
 
+bool origin_is_same_but_for_port(const char *origin, const char *host, const char *fetch_site)
+{
+    const char *port = origin != NULL ? strrchr(origin, ':') : NULL;
+    if (port == NULL || g_strcmp0(fetch_site, "same-origin") != 0) return false;
+    g_autofree char *without_port = g_strndup(origin, (size_t)(port - origin));
+    return origin_is_same(without_port, host);
+}
+
 bool origin_site_is_foreign(const char *fetch_site)
 {
     return fetch_site != NULL && strcmp(fetch_site, "same-origin") != 0 &&

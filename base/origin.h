@@ -16,6 +16,9 @@ bool origin_host_is_known(const char *host, const char *origin, const char *cons
 
 /* Against cross-site requests: is Origin absent, or the site in Host? */
 bool origin_is_same(const char *origin, const char *host);
+/* A proxy may pass on Host without its port (nginx's $host). Is Origin that host with a port, and
+ * does the browser confirm that the page is of the origin to which it sent the request? */
+bool origin_is_same_but_for_port(const char *origin, const char *host, const char *fetch_site);
 /* Does Sec-Fetch-Site name another origin? An image or a script is fetched without Origin. */
 bool origin_site_is_foreign(const char *fetch_site);
 

@@ -196,11 +196,24 @@ static void on_body(const char *bytes, size_t size, void *data)
     attempt->on_bytes(bytes, size, attempt->data);
 }
 
+/* brood's own errors have a problem document, so these come from something in front of it. */
+static const char *explain_proxy_status(unsigned status)
+{
+    switch (status) {
+    case 413: return ": a proxy limits the size of requests (in nginx, client_max_body_size)";
+    case 502: return ": a proxy got no response from a brood server";
+    case 504: return ": a proxy stopped waiting for the response (in nginx, proxy_read_timeout)";
+    default: return "";
+    }
+}
+
 char *api_problem_message(const struct api_response *response, const char *field)
 {
     const struct call_problem problem = call_problem_read(response->json);
-    if (problem.detail == NULL || problem.code == NULL)
-        return g_strdup_printf("the server answered with status %u", response->status);
+    if (problem.detail == NULL || problem.code == NULL) {
+        return g_strdup_printf("the server answered with status %u%s", response->status,
+                               explain_proxy_status(response->status));
+    }
     if (field == NULL || *field == '\0')
         return g_strdup_printf("%s (%s)", problem.detail, problem.code);
     return g_strdup_printf("%s (%s, field %s)", problem.detail, problem.code, field);
@@ -317,7 +330,9 @@ static bool is_repeatable(const struct api_request *request)
 static bool is_unknown(const struct attempt *attempt, const struct api_response *response)
 {
     if (attempt->outcome != CLIENT_RESPONDED) return attempt->outcome != CLIENT_UNREACHABLE;
-    return g_strcmp0(call_problem_read(response->json).code, "unknown_outcome") == 0;
+    const char *code = call_problem_read(response->json).code;
+    /* A proxy's 502 does not say whether the server had received the request. */
+    return code != NULL ? strcmp(code, "unknown_outcome") == 0 : response->status == 502;
 }
 
 /* A conflict that will clear by itself. */

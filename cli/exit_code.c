@@ -23,7 +23,7 @@ static const struct {
     enum exit_code exit_code;
 } of_statuses[] = {
     {401, EXIT_DENIED},   {403, EXIT_DENIED},    {404, EXIT_NOT_FOUND}, {409, EXIT_CONFLICT},
-    {412, EXIT_CONFLICT}, {503, EXIT_NO_SERVER}, {504, EXIT_TIMED_OUT},
+    {412, EXIT_CONFLICT}, {502, EXIT_NO_SERVER}, {503, EXIT_NO_SERVER}, {504, EXIT_TIMED_OUT},
 };
 
 const char *exit_code_meaning(enum exit_code code)

@@ -12,6 +12,7 @@ struct endpoints {
     GPtrArray *urls;    /* "http://host:port"; no duplicates; never empty */
     GPtrArray *given;   /* the initial list, tried again when no server responds */
     const char *scheme; /* with its "://" */
+    bool has_proxy;
     guint current;
     char *who;           /* the key of endpoints_spread, or NULL */
     guint failed_in_row; /* since the last success */
@@ -52,6 +53,22 @@ static char *url_of(const char *scheme, const char *address)
     return g_strconcat(scheme, place, NULL);
 }
 
+/* Newly allocated "http://host[:port][/path]", or NULL when `address` is not of that form. */
+static char *proxy_url_of(const char *scheme, const char *address)
+{
+    g_autofree char *url = g_strstrip(g_strdup(address));
+    if (g_ascii_strncasecmp(url, scheme, strlen(scheme)) != 0) return NULL;
+    char *place = url + strlen(scheme);
+    if (g_str_has_suffix(place, "/")) place[strlen(place) - 1] = '\0';
+    size_t length = strcspn(place, "/");
+    const char *path = place + length;
+    if (path[strspn(path, G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "/._~-")] != '\0') return NULL;
+    g_autofree char *authority = g_strndup(place, length);
+    g_autofree char *with_port = url_of(scheme, authority);
+    if (with_port == NULL && !host_is_valid(place, length)) return NULL;
+    return g_strconcat(scheme, place, NULL);
+}
+
 static void add_url(GPtrArray *urls, char *url)
 {
     if (g_ptr_array_find_with_equal_func(urls, url, g_str_equal, NULL)) g_free(url);
@@ -71,8 +88,11 @@ struct endpoints *endpoints_new(const char *addresses)
     g_auto(GStrv) parts = g_strsplit(addresses, ",", -1);
     bool tls = g_ascii_strncasecmp(addresses + strspn(addresses, " \t"), HTTPS, strlen(HTTPS)) == 0;
     const char *scheme = tls ? HTTPS : "http://";
+    bool has_proxy = false;
     for (size_t i = 0; parts[i] != NULL; i++) {
         char *url = url_of(scheme, parts[i]);
+        has_proxy = has_proxy || url == NULL;
+        if (url == NULL) url = proxy_url_of(scheme, parts[i]);
         if (url == NULL) return NULL;
         add_url(urls, url);
     }
@@ -80,6 +100,7 @@ struct endpoints *endpoints_new(const char *addresses)
     struct endpoints *endpoints = g_new0(struct endpoints, 1);
     endpoints->urls = g_steal_pointer(&urls);
     endpoints->scheme = scheme;
+    endpoints->has_proxy = has_proxy;
     endpoints->given = g_ptr_array_new_with_free_func(g_free);
     add_urls(endpoints->given, endpoints->urls);
     return endpoints;
@@ -96,6 +117,11 @@ bool endpoints_use_tls(const struct endpoints *endpoints)
     return strcmp(endpoints->scheme, HTTPS) == 0;
 }
 
+bool endpoints_have_proxy(const struct endpoints *endpoints)
+{
+    return endpoints->has_proxy;
+}
+
 void endpoints_free(struct endpoints *endpoints)
 {
     if (endpoints == NULL) return;
@@ -109,6 +135,7 @@ void endpoints_free(struct endpoints *endpoints)
 void endpoints_learn(struct endpoints *endpoints, const char *source, const Brood__Cluster *cluster)
 {
     g_assert(g_str_has_prefix(source, endpoints->scheme));
+    if (endpoints->has_proxy) return;
     bool source_is_loopback = address_is_loopback(source + strlen(endpoints->scheme));
     for (size_t i = 0; i < cluster->n_servers; i++) {
         const char *address = cluster->servers[i]->http;

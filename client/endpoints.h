@@ -13,8 +13,12 @@
 struct endpoints;
 /* `addresses`: "host:port", "http://host:port" or "https://host:port", comma-separated. The first
  * one's scheme is that of all, also of those that are added later. NULL when there is none, one is
- * malformed, or one has another scheme. */
+ * malformed, or one has another scheme. A URL with a scheme may also have a path or lack the port,
+ * as in "https://host/brood": it is then taken for a reverse proxy. */
 struct endpoints *endpoints_new(const char *addresses);
+/* Whether one of the initial addresses is a reverse proxy's. The servers' own addresses may then be
+ * unreachable, or have certificates of another authority. */
+bool endpoints_have_proxy(const struct endpoints *endpoints);
 /* `addresses` with "https://" before the first, if that has no scheme; for g_free. */
 char *endpoints_prefer_tls(const char *addresses);
 bool endpoints_use_tls(const struct endpoints *endpoints);
@@ -36,7 +40,8 @@ void endpoints_select(struct endpoints *endpoints, const char *url);
 void endpoints_follow(struct endpoints *endpoints, const char *leader);
 /* Appends the servers of `cluster`, the response of `source` (a URL from endpoints_current) to
  * GET /v1/cluster. Skips known and malformed addresses. Also skips loopback addresses unless
- * `source` is one: they belong to another machine, and would lead to this one. */
+ * `source` is one: they belong to another machine, and would lead to this one. Does nothing
+ * behind a proxy. */
 void endpoints_learn(struct endpoints *endpoints, const char *source,
                      const Brood__Cluster *cluster);
 /* Picks the current address by hashing `who`, now and whenever the list changes. Many clients then

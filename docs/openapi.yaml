@@ -1148,7 +1148,7 @@ paths:
           schema: {"type": "boolean"}
         - name: epoch
           in: query
-          description: "Only this epoch’s output, from the node that ran it; 404 if that node has none"
+          description: "Only this epoch’s output, from the node that ran it; 404 if that node has none of an earlier epoch"
           schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: timestamps
           in: query
@@ -1158,6 +1158,10 @@ paths:
           in: query
           description: "With `follow`: also end once the child has completed or failed"
           schema: {"type": "boolean"}
+        - name: X-Brood-Keep-Alive
+          in: header
+          description: "With `follow` and `positions`, and any value: send an empty line every 15 s, so that a proxy keeps the stream open. Server-sent events always get a comment instead"
+          schema: {"type": "string"}
         - name: positions
           in: query
           description: "Prefix each line, before any timestamp, with its position: the epoch, a dot, and the millisecond at which the line ended, as in `812.1732304929123`"
@@ -3113,7 +3117,7 @@ components:
     redirect:
       name: redirect
       in: query
-      description: "Redirect to the leader with 307 instead of forwarding the request"
+      description: "Redirect to the leader with 307 instead of forwarding the request. Ignored for a request through a trusted proxy"
       schema: {"type": "boolean"}
     pretty:
       name: pretty

@@ -297,7 +297,8 @@ static void forward_to_leader(struct request *request)
                status->leader_id == request->thread->server->options.server_id) {
         response_problem(request, FAULT_NO_LEADER, "",
                          "the leader is changing: this server does not lead, or not yet");
-    } else if (request->redirect) {
+    } else if (request->redirect && !request->caller.proxied) {
+        /* A proxy's client may be unable to reach the leader's own address. */
         redirect(request, status->leader_http);
     } else {
         send_to_leader(request, status->leader_http);

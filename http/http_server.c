@@ -36,6 +36,8 @@ struct http_server *http_server_open(const struct http_options *options, struct 
         g_strdup(options->advertise != NULL ? options->advertise : options->listen);
     server->options.version = g_strdup(options->version != NULL ? options->version : "");
     server->options.hosts = (const char *const *)g_strdupv((char **)options->hosts);
+    server->options.trusted_proxies =
+        (const char *const *)g_strdupv((char **)options->trusted_proxies);
     server->agent_certificates = agent_certificates_new();
     server->foreign_agents = foreign_agents_new();
     server->plane = plane;
@@ -87,6 +89,7 @@ void http_server_free(struct http_server *server)
     agent_certificates_free(server->agent_certificates);
     foreign_agents_free(server->foreign_agents);
     g_strfreev((char **)server->options.hosts);
+    g_strfreev((char **)server->options.trusted_proxies);
     audit_close(server->audit);
     g_free((char *)server->options.listen);
     g_free((char *)server->options.advertise);

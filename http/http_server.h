@@ -24,6 +24,7 @@ struct http_options {
     struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, here and to the others */
     bool insecure;                         /* by --insecure: an alarm */
     const char *const *hosts;              /* its DNS names, for origin_host_is_known */
+    const char *const *trusted_proxies;    /* for proxy_find_client */
     const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */
     /* What GET /v1/cluster/self returns: JSON text for g_free, called in an HTTP thread. NULL: the
      * route is not there. */

@@ -166,8 +166,11 @@ void response_stream(struct request *request, const char *type, size_t block_siz
                      MHD_ContentReaderCallback reader)
 {
     request->streaming = request->waited = true;
-    finish(request, MHD_HTTP_OK, type,
-           MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, block_size, reader, request, NULL));
+    struct MHD_Response *response =
+        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, block_size, reader, request, NULL);
+    /* Otherwise nginx holds the stream back until a buffer is full. */
+    MHD_add_response_header(response, "X-Accel-Buffering", "no");
+    finish(request, MHD_HTTP_OK, type, response);
 }
 
 /* ------------------------------------------------------------------ problems */

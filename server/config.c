@@ -1,6 +1,7 @@
 #include "server/config.h"
 #include "base/address.h"
 #include "base/error.h"
+#include "base/proxy.h"
 #include "model/limits.h"
 #include <string.h>
 
@@ -98,6 +99,18 @@ static bool check_exposure(const struct config *config, GError **error)
                "give --tls-cert, --tls-key and --tls-ca (brood tls makes them), or --insecure");
 }
 
+static bool normalise_proxies(struct config *config, GError **error)
+{
+    for (char **proxy = config->trusted_proxies; proxy != NULL && *proxy != NULL; proxy++) {
+        char address[INET6_ADDRSTRLEN];
+        if (!proxy_parse_address(*proxy, address))
+            return refuse_address(error, "trusted-proxy", *proxy, "is not an IP address");
+        g_free(*proxy);
+        *proxy = g_strdup(address);
+    }
+    return true;
+}
+
 static bool check_tokens(struct config *config, GError **error)
 {
     bool closed = config_is_closed(config);
@@ -174,6 +187,7 @@ bool config_check(struct config *config, GError **error)
             error, "advertise-http",
             "must name an address that others can reach, when --http listens on all of them");
     }
+    if (!normalise_proxies(config, error)) return false;
     if (!check_exposure(config, error) || !check_tokens(config, error)) return false;
     return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
                        error) &&

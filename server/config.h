@@ -39,6 +39,7 @@ struct config {
     bool insecure;                     /* the API has no TLS and no tokens, wherever it listens */
     bool tls_for_raft_only;            /* see server_certificate_is_for_raft_only */
     char **allow_hosts;                /* further DNS names of the API */
+    char **trusted_proxies;            /* IP addresses whose X-Forwarded-For is believed */
 };
 
 /* Elections start after 300 ms of silence, ten heartbeats; after 225 if the machine is gone.

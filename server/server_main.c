@@ -166,6 +166,8 @@ static bool open_http(struct run *run, GError **error)
                                          .admin_token_hash = run->tokens.admin_hash,
                                          .audit = true,
                                          .hosts = (const char *const *)hosts,
+                                         .trusted_proxies =
+                                             (const char *const *)run->config->trusted_proxies,
                                          .secret_keys = run->config->secret_keys,
                                          .self_json = server_identity_json,
                                          .self_data = run->identity,

@@ -30,16 +30,31 @@ static const struct cli_option logs_options[] = {
     {0},
 };
 
+/* The epoch of --run is known to exist, so it is no error that its node has no output of it. */
+static int report_failure(const struct api_response *response)
+{
+    if (options.run == ANY_RUN || response->status != 404 ||
+        !json_is(response->json, "field", "/epoch"))
+        return api_fail(response);
+    fputs("brood: the run wrote no output, or its node no longer has it\n", stderr);
+    return EXIT_DONE;
+}
+
 /* ---------------------------------------------------------------- following */
 
-static void print_end_reason(struct api *api, const char *name)
+/* Whether the child has ended or is removed; if so, prints which. A stream's regular end does not
+ * prove it: behind a proxy that speaks HTTP/1.0 to the server, a broken stream ends regularly too.
+ */
+static bool confirm_end(struct api *api, const char *name)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "");
+    g_autofree char *path = api_path("/v1/children/", name, "?stale");
     g_auto(api_response) response = {0};
-    api_get(api, path, &response);
+    bool found = api_get(api, path, &response);
     if (json_is(response.json, "state", "completed") || json_is(response.json, "state", "failed"))
         fprintf(stderr, "brood: '%s' has %s\n", name, json_string(response.json, "state"));
+    else if (found || response.exit_code == EXIT_NO_SERVER) return false;
     else fprintf(stderr, "brood: '%s' was removed\n", name);
+    return true;
 }
 
 /* Until the child has ended or is removed, whatever becomes of servers meanwhile. */
@@ -52,22 +67,24 @@ static int follow(struct api *api, const char *name, const char *path)
     for (;;) {
         bool resumes = log_follower_has_begun(&follower);
         g_autofree char *query = log_follower_path(&follower, path);
-        struct api_request request = {.method = "GET", .path = query};
+        struct api_request request = {
+            .method = "GET", .path = query, .headers = log_follower_headers};
         g_auto(api_response) response = {0};
         api_stream(api, &request, log_follower_feed, &follower, &response);
         /* A server that was just started may not know the child yet. */
         bool behind = resumes && response.status == 404 && response.index < index;
-        bool removed =
-            response.exit_code == EXIT_DONE || (resumes && response.status == 404 && !behind);
+        bool ended = response.exit_code == EXIT_DONE;
         index = MAX(index, response.index);
         int64_t now_ms = monotonic_ms();
         if (response.begun) contact_ms = now_ms;
         bool lost = behind || (response.exit_code == EXIT_NO_SERVER &&
                                now_ms - contact_ms < LOG_RESUME_LIMIT_MS);
-        int exit_code = EXIT_DONE;
-        if (removed && options.epoch == ANY_EPOCH) print_end_reason(api, name);
-        else if (!removed && !lost) exit_code = api_fail(&response);
-        if (removed || !lost) return exit_code;
+        if (resumes && response.status == 404 && !behind) {
+            if (options.epoch == ANY_EPOCH) fprintf(stderr, "brood: '%s' was removed\n", name);
+            return EXIT_DONE;
+        }
+        if (ended && (options.epoch != ANY_EPOCH || confirm_end(api, name))) return EXIT_DONE;
+        if (!ended && !lost) return report_failure(&response);
         log_follower_begin_again(&follower);
         g_usleep(LOG_RESUME_PAUSE_MS * 1000);
     }
@@ -87,7 +104,7 @@ static int read_once(struct api *api, const char *path)
     struct api_request request = {.method = "GET", .path = path};
     g_auto(api_response) response = {0};
     api_stream(api, &request, on_log, NULL, &response);
-    return response.exit_code == EXIT_DONE ? EXIT_DONE : api_fail(&response);
+    return response.exit_code == EXIT_DONE ? EXIT_DONE : report_failure(&response);
 }
 
 /* The newest event of a run whose `field` differs from that of the latest run, or NULL. */

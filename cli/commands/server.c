@@ -65,6 +65,8 @@ static const struct cli_option server_options[] = {
      "Serve the API without TLS and tokens, even beyond loopback"},
     {"allow-host", 0, OPTION_TEXTS(&config.allow_hosts, "NAME"),
      "Another DNS name by which clients reach the API, such as a proxy's (repeatable)"},
+    {"trusted-proxy", 0, OPTION_TEXTS(&config.trusted_proxies, "IP"),
+     "Take the client's address from X-Forwarded-For if this proxy sends it (repeatable)"},
     {"tokens", 0, OPTION_SWITCH(&config.tokens),
      "Require tokens on a single server without TLS; with TLS they always are"},
     {"admin-token-file", 0, OPTION_TEXT(&config.admin_token_file, "FILE"),

@@ -60,7 +60,8 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
     uint64_t end_index = 0;
     while (now_ms < deadline_ms && now_ms - contact_ms < LOG_RESUME_LIMIT_MS) {
         g_autofree char *query = log_follower_path(&follower, logs);
-        struct api_request request = {.method = "GET", .path = query};
+        struct api_request request = {
+            .method = "GET", .path = query, .headers = log_follower_headers};
         g_auto(api_response) response = {0};
         if (deadline_ms != INT64_MAX) request.wait_ms = (uint64_t)(deadline_ms - now_ms);
         api_stream(api, &request, log_follower_feed, &follower, &response);

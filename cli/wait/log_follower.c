@@ -2,6 +2,8 @@
 #include <glib.h>
 #include <string.h>
 
+const char *const log_follower_headers[] = {"X-Brood-Keep-Alive: 1", NULL};
+
 bool log_follower_has_begun(const struct log_follower *follower)
 {
     return follower->position[0] != '\0';
@@ -43,7 +45,7 @@ void log_follower_feed(const char *bytes, size_t size, void *data)
     for (const char *at = bytes, *end = bytes + size; at < end;) {
         if (!follower->in_line) {
             if (*at == ' ') begin_line(follower);
-            else if (follower->mark_size + 1 < LOG_POSITION_SIZE)
+            else if (*at != '\n' && follower->mark_size + 1 < LOG_POSITION_SIZE)
                 follower->mark[follower->mark_size++] = *at;
             at += 1;
             continue;

@@ -26,6 +26,10 @@ struct log_follower {
     bool in_line, hidden;
 };
 
+/* The headers of a request that follows, NULL-terminated. They ask for keep-alives: a stream that a
+ * proxy closes before its first line has no position at which to resume. */
+extern const char *const log_follower_headers[];
+
 /* Has it shown anything? */
 bool log_follower_has_begun(const struct log_follower *follower);
 /* The path of the next request: `path`, which has a query, and from where on. Newly allocated. */

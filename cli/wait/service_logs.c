@@ -177,6 +177,7 @@ static void stream_open(struct stream *stream)
     const struct call_request request = {.method = "GET",
                                          .server = endpoints_current(api_endpoints(api)),
                                          .path = path,
+                                         .headers = log_follower_headers,
                                          .data = stream,
                                          .on_body = on_body,
                                          .done = on_done};

@@ -16,8 +16,9 @@
 #define LINE_BYTES ((size_t)16 * 1024)    /* of one server-sent event; longer lines are split */
 #define BLOCK_BYTES 16384
 #define CONNECT_MS 2000
-#define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is considered lost */
-#define RETRY_MS 1000   /* before a broken connection to an agent is retried */
+#define SILENCE_MS 2000     /* of an agent whose child has moved on, until it is considered lost */
+#define RETRY_MS 1000       /* before a broken connection to an agent is retried */
+#define KEEP_ALIVE_MS 15000 /* well within the 60 s after which proxies close a silent stream */
 #define TAIL_DEFAULT 100
 #define TAIL_ALL 1000000000
 
@@ -32,9 +33,12 @@ struct log_stream {
     char *node, *path;        /* of the request to the agent */
     uint64_t requested_epoch; /* 0: none was requested */
     bool may_be_empty;        /* its response begins before anything has come */
-    bool follows_epochs;      /* follows from epoch to epoch */
-    bool until_end;           /* … until the child has completed or failed */
+    bool follows;
+    bool follows_epochs; /* follows from epoch to epoch */
+    bool until_end;      /* … until the child has completed or failed */
     bool timestamps, positions;
+    const char *keep_alive;  /* what the client ignores between two lines; NULL: nothing */
+    uint64_t keep_alive_ms;  /* when it is sent next */
     uint64_t created, epoch; /* which child, and what has been requested of it */
     bool received;           /* something has come from this agent */
     bool in_line;            /* … that ended within a line */
@@ -100,6 +104,7 @@ static void follow_child(struct request *request, enum wake_reason reason);
 static void start_response(struct request *request, struct log_stream *log)
 {
     log->started = true;
+    log->keep_alive_ms = http_thread_now_ms(request->thread) + KEEP_ALIVE_MS;
     response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
                     BLOCK_BYTES, read_log);
     MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
@@ -156,15 +161,13 @@ static void respond_without_output(struct request *request, struct log_stream *l
     } else if (response->status != MHD_HTTP_OK && response->status != MHD_HTTP_NOT_FOUND) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the agent answered %u: %.200s",
                          response->status, log->problem->str);
-    } else if (log->requested_epoch > 0) {
+    } else if (log->requested_epoch > 0 && (log->follows || !log->may_be_empty)) {
         response_problem(request, FAULT_NOT_FOUND, "/epoch",
                          "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'",
                          log->node, log->requested_epoch, request->arguments[0]);
-    } else if (log->follows_epochs) { /* it is about to be started there */
+    } else { /* it has written nothing, or is about to be started there */
+        log->over = !log->follows_epochs;
         start_response(request, log);
-    } else {
-        response_problem(request, FAULT_NOT_FOUND, "", "the agent has no output of '%s'",
-                         request->arguments[0]);
     }
 }
 
@@ -290,6 +293,19 @@ static bool is_silent(struct log_stream *log, uint64_t now_ms)
     return now_ms >= log->heard_ms + SILENCE_MS;
 }
 
+static void keep_alive(struct request *request, struct log_stream *log, uint64_t now_ms)
+{
+    if (now_ms >= log->keep_alive_ms) {
+        log->keep_alive_ms = now_ms + KEEP_ALIVE_MS;
+        if (log->sent == log->out->len && (log->sse || !log->in_line)) {
+            g_string_assign(log->out, log->keep_alive);
+            log->sent = 0;
+            request_resume(request);
+        }
+    }
+    request->waiter.deadline_ms = MIN(request->waiter.deadline_ms, log->keep_alive_ms);
+}
+
 /* Something has happened to the child, its agent's response has ended, or it is time to check
  * again.
  */
@@ -324,6 +340,7 @@ static void follow_child(struct request *request, enum wake_reason reason)
         }
         request->waiter.deadline_ms = log->retry_ms;
     }
+    if (log->keep_alive != NULL) keep_alive(request, log, now_ms);
     request->waiter.interest =
         (struct waiter_interest){WAITER_CHILD, .name = request->arguments[0], .state = -1};
     request_wait(request, follow_child);
@@ -428,8 +445,8 @@ static void request_first_output(struct request *request, const struct log_query
         log->epoch = started ? child->epoch : child->epoch - 1;
         if (query->from_epoch > 0) log->epoch = query->from_epoch;
         /* For a past epoch, no output means that the node does not know it. */
-        log->may_be_empty = query->epoch == 0 ||
-                            (query->follow && child->node != NULL && query->epoch == child->epoch);
+        log->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
+                                                  (!query->follow || child->node != NULL));
         log->node = g_strdup(node_name);
         log->path = first_path(request, query, log);
     }
@@ -459,10 +476,14 @@ void logs_get(struct request *request)
     log->line = g_string_new(NULL);
     log->problem = g_string_new(NULL);
     log->requested_epoch = query.epoch;
+    log->follows = query.follow;
     log->follows_epochs = query.follow && query.epoch == 0;
     log->until_end = query.until_end;
     log->timestamps = query.timestamps;
     log->positions = query.positions;
+    if (log->sse) log->keep_alive = ": still here\n\n";
+    else if (query.positions && request_header(request, "X-Brood-Keep-Alive") != NULL)
+        log->keep_alive = "\n"; /* every line of output begins with its position */
     request_set_data(request, log, free_log);
     request->waited = request->endless = true;
     request_first_output(request, &query, log);

@@ -3,6 +3,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/message.h"
+#include "base/proxy.h"
 #include "http/auth/audit.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
@@ -39,12 +40,29 @@ static void name_caller(struct caller *caller, Brood__Token__Kind kind, const ch
     g_strlcat(caller->name, name, sizeof caller->name);
 }
 
+/* Several X-Forwarded-For headers are one list; a proxy may add its own after the client's. */
+static enum MHD_Result join_forwarded_for(void *data, enum MHD_ValueKind kind, const char *name,
+                                          const char *value)
+{
+    char **list = data;
+    (void)kind;
+    if (g_ascii_strcasecmp(name, "X-Forwarded-For") != 0) return MHD_YES;
+    g_autofree char *before = *list;
+    *list = g_strconcat(before != NULL ? before : "", ",", value, NULL);
+    return MHD_YES;
+}
+
 static void read_address(struct request *request)
 {
     const char *from = request->forwarded ? request_header(request, GATE_FROM_HEADER) : NULL;
     if (from == NULL || *from == '\0' || from[strspn(from, "0123456789abcdef.:")] != '\0')
         from = connections_address(request->connection);
     g_strlcpy(request->caller.from, from, sizeof request->caller.from);
+    const char *const *proxies = options_of(request)->trusted_proxies;
+    if (proxies == NULL || request->forwarded) return; /* the first server has done this */
+    g_autofree char *list = NULL;
+    MHD_get_connection_values(request->connection, MHD_HEADER_KIND, join_forwarded_for, &list);
+    request->caller.proxied = proxy_find_client(proxies, list, request->caller.from);
 }
 
 /* As who it counts, unless it has a token. */
@@ -195,7 +213,7 @@ static bool check_route(const struct request *request, const struct state *state
         return kind == BROOD__TOKEN__KIND__SERVER || need(request, "a server's certificate", fault);
     case RIGHT_BOOTSTRAP: /* a server that forwards it has checked the same */
         return request->from_server || request->certificate.role == TLS_CLIENT ||
-               connections_is_local(request->connection) ||
+               (connections_is_local(request->connection) && !request->caller.proxied) ||
                fault_set(fault, FAULT_FORBIDDEN, "",
                          "the first token needs a request from the server's own machine, or a "
                          "client certificate");

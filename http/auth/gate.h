@@ -17,6 +17,7 @@ struct caller {
     Brood__Token__Kind kind;
     char name[LIMIT_NAME_SIZE + 8]; /* as in Brood__Caller */
     char from[INET6_ADDRSTRLEN];
+    bool proxied;                /* a trusted proxy has passed the request on */
     char hash[TOKEN_HASH_SIZE];  /* of its token; "": it has given none */
     struct token_record *record; /* NULL: it has no valid token */
     const Brood__Token *rules;   /* for raft_fsm/access.h: the token, if it is a user's */

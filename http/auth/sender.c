@@ -25,12 +25,11 @@ static bool check_page(const struct request *request, const struct tls_connectio
             "Host '%.100s' is no name of this server: use its address, or give it --allow-host",
             host);
     }
-    if (!origin_is_same(origin, host))
+    const char *fetch_site = request_header(request, "Sec-Fetch-Site");
+    if (!origin_is_same(origin, host) && !origin_is_same_but_for_port(origin, host, fetch_site))
         return fault_set(fault, FAULT_FORBIDDEN, "", "a page of '%s' may ask nothing here", origin);
-    if (origin_site_is_foreign(request_header(request, "Sec-Fetch-Site")) &&
-        !opens_dashboard(request)) {
+    if (origin_site_is_foreign(fetch_site) && !opens_dashboard(request))
         return fault_set(fault, FAULT_FORBIDDEN, "", "a page of another site may ask nothing here");
-    }
     return true;
 }
 

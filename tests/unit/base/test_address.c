@@ -1,4 +1,6 @@
 #include "base/address.h"
+#include "base/origin.h"
+#include "base/proxy.h"
 #include "tests/unit/base/suites.h"
 #include <glib.h>
 
@@ -53,6 +55,40 @@ START_TEST(others_can_reach_neither_a_wildcard_nor_a_url)
 }
 END_TEST
 
+START_TEST(only_trusted_proxies_are_believed_about_the_client)
+{
+    static const char *const trusted[] = {"10.0.0.9", "fd00::9", NULL};
+    static const struct {
+        const char *peer, *header, *client;
+        bool proxied;
+    } cases[] = {
+        {"10.0.0.8", "1.1.1.1", "10.0.0.8", false},
+        {"10.0.0.9", NULL, "10.0.0.9", false},
+        {"10.0.0.9", "1.1.1.1", "1.1.1.1", true},
+        {"10.0.0.9", "6.6.6.6, 1.1.1.1", "1.1.1.1", true},
+        {"10.0.0.9", "6.6.6.6,::ffff:1.1.1.1 , FD00:0::9", "1.1.1.1", true},
+        {"10.0.0.9", "6.6.6.6, x outcome=done", "10.0.0.9", true},
+        {"10.0.0.9", "", "10.0.0.9", true},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
+        char address[INET6_ADDRSTRLEN];
+        ck_assert(proxy_parse_address(cases[i].peer, address));
+        ck_assert(proxy_find_client(trusted, cases[i].header, address) == cases[i].proxied);
+        ck_assert_str_eq(address, cases[i].client);
+    }
+}
+END_TEST
+
+START_TEST(a_host_without_its_port_needs_the_confirmation_of_the_browser)
+{
+    ck_assert(origin_is_same_but_for_port("https://a.org:8443", "a.org", "same-origin"));
+    ck_assert(!origin_is_same_but_for_port("https://a.org:8443", "a.org", "same-site"));
+    ck_assert(!origin_is_same_but_for_port("https://a.org:8443", "a.org", NULL));
+    ck_assert(!origin_is_same_but_for_port("https://b.org:8443", "a.org", "same-origin"));
+    ck_assert(!origin_is_same_but_for_port("https://b.org", "a.org", "same-origin"));
+}
+END_TEST
+
 TCase *address_tests(void)
 {
     TCase *tests = tcase_create("address");
@@ -60,5 +96,7 @@ TCase *address_tests(void)
     tcase_add_test(tests, loopback_is_told_from_what_only_looks_so);
     tcase_add_test(tests, a_port_is_one_to_65535_in_plain_digits);
     tcase_add_test(tests, others_can_reach_neither_a_wildcard_nor_a_url);
+    tcase_add_test(tests, only_trusted_proxies_are_believed_about_the_client);
+    tcase_add_test(tests, a_host_without_its_port_needs_the_confirmation_of_the_browser);
     return tests;
 }

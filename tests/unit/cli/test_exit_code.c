@@ -30,7 +30,7 @@ START_TEST(exit_codes_follow_the_problem_s_code)
         {"timeout", 504, EXIT_TIMED_OUT},
         {"a_later_code", 409, EXIT_CONFLICT},
         {NULL, 404, EXIT_NOT_FOUND},
-        {NULL, 502, EXIT_FAILED},
+        {NULL, 502, EXIT_NO_SERVER},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         enum exit_code exit_code = exit_code_of_problem(cases[i].code, cases[i].status);

@@ -41,7 +41,11 @@ START_TEST(malformed_addresses_are_refused)
         "a/b:1",
         "https://a:1,http://b:1",
         "http://",
-        "http://a:1/x",
+        "a:1/x",
+        "http://a:1/x?y",
+        "http://a:/x",
+        "http://a:0/x",
+        "http:///x",
         "a:1,",
         "a:1,,b:1",
         "[]:1",
@@ -53,6 +57,25 @@ START_TEST(malformed_addresses_are_refused)
     for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++)
         ck_assert_msg(endpoints_new(malformed[i]) == NULL, "'%s' was taken", malformed[i]);
     ck_assert_ptr_null(endpoints_new(NULL));
+}
+END_TEST
+
+START_TEST(a_url_with_a_path_or_without_a_port_is_a_proxy_and_no_server_is_learned_from_it)
+{
+    static const char *const urls[][2] = {{"https://a/brood/", "https://a/brood"},
+                                          {"http://a:1/x/y", "http://a:1/x/y"},
+                                          {"https://[::1]", "https://[::1]"}};
+    Brood__ClusterServer server = BROOD__CLUSTER_SERVER__INIT;
+    Brood__Cluster cluster = BROOD__CLUSTER__INIT;
+    server.http = "b:1";
+    cluster.servers = (Brood__ClusterServer *[]){&server};
+    cluster.n_servers = 1;
+    struct endpoints *endpoints = endpoints_new(urls[_i][0]);
+    ck_assert(endpoints_have_proxy(endpoints));
+    endpoints_learn(endpoints, endpoints_current(endpoints), &cluster);
+    endpoints_failed(endpoints);
+    ck_assert_str_eq(endpoints_current(endpoints), urls[_i][1]);
+    endpoints_free(endpoints);
 }
 END_TEST
 
@@ -221,6 +244,8 @@ Suite *endpoints_suite(void)
     tcase_add_test(all, the_initial_servers_are_tried_again_when_no_other_responds);
     tcase_add_test(all, an_empty_or_malformed_list_changes_nothing);
     tcase_add_loop_test(all, loopback_addresses_are_learned_only_from_a_loopback_server, 0, 2);
+    tcase_add_loop_test(
+        all, a_url_with_a_path_or_without_a_port_is_a_proxy_and_no_server_is_learned_from_it, 0, 3);
     suite_add_tcase(suite, all);
     return suite;
 }

@@ -130,6 +130,17 @@ START_TEST(host_names_and_ipv6_are_fine_for_http)
 }
 END_TEST
 
+START_TEST(a_trusted_proxy_is_an_ip_address)
+{
+    g_auto(GStrv) proxies = g_strsplit("FD00:0::9,10.0.0.9", ",", -1);
+    config.trusted_proxies = proxies;
+    accept_config();
+    ck_assert_str_eq(proxies[0], "fd00::9");
+    set(&proxies[1], "proxy.example.org");
+    refuse_config("trusted-proxy", "is not an IP address");
+}
+END_TEST
+
 START_TEST(raft_accepts_names_and_ipv6)
 {
     static const char *const right[] = {"s-1.example.com:4701", "10.0.0.1:4701", "[::1]:4701",
@@ -276,6 +287,7 @@ int main(void)
     tcase_add_test(flags, as_many_are_expected_as_join_names);
     tcase_add_test(flags, join_and_the_expected_number_must_fit);
     tcase_add_test(flags, numbers_have_bounds_that_are_named);
+    tcase_add_test(flags, a_trusted_proxy_is_an_ip_address);
     suite_add_tcase(suite, flags);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -375,3 +375,14 @@ def no_child_waits_for_an_agent_or_a_disk_that_stands_still(cluster):
         30 * cluster.slow,
     )
     os.close(full)
+
+
+@scenario(servers=1, agents=1)
+def a_job_that_failed_without_output_has_empty_output(cluster):
+    cluster.put({"name": "mute", "command": ["false"], "restart": "temporary"}, wait=None)
+    wait_until("the job has failed", lambda: cluster.child("mute")["state"] == "failed")
+    for options in ((), ("--run", "1"), ("--follow",), ("--follow", "--run", "1")):
+        done = cluster.run("logs", "mute", *options)
+        expect_equal((done.returncode, done.stdout), (0, ""), f"logs {options}: {done.stderr}")
+    follower = Follower(cluster, 1, "mute/logs?follow&until_end")
+    expect_equal(follower.response.getheader("X-Accel-Buffering"), "no", "X-Accel-Buffering")
