@@ -467,7 +467,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     }
     if (!write_pid(agent, error)) return false;
     if (!agent_recall(agent, error)) return false;
-    if ((agent->logs = logs_open(&agent->loop, logs_dir, error)) == NULL) return false;
+    if ((agent->logs = logs_open(&agent->loop, logs_dir, options->logs, error)) == NULL)
+        return false;
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
     agent->http =

@@ -2,6 +2,7 @@
 #ifndef BROOD_AGENT_AGENT_H
 #define BROOD_AGENT_AGENT_H
 
+#include "agent/logs/logs.h"
 #include "tls/watch.h"
 #include <stdint.h>
 
@@ -17,6 +18,7 @@ struct agent_options {
     int64_t stop_within_ms;        /* how long a child may take to stop when the agent leaves */
     uint64_t artifact_cache_bytes; /* see artifact_cache_options */
     const char *unpacker;          /* the path of brood-unpack */
+    struct logs_options logs;
     const char *version;
     struct tls_watch *tls;    /* to the servers, and on `http`; NULL: plain HTTP */
     const char *token;        /* the node's, for the servers alone; NULL: it has none */

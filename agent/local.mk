@@ -50,6 +50,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor/supervisor_processes.c \
 	agent/decide/supervisor/supervisor_transition.c \
 	agent/logs/log_file.c agent/logs/log_file.h \
+	agent/logs/log_journal.c agent/logs/log_journal.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \
 	agent/logs/log_request.c agent/logs/log_request.h \
 	agent/logs/log_writer.c agent/logs/log_writer.h \

@@ -1,5 +1,6 @@
 #include "agent/logs/log_file.h"
 #include "base/clock.h"
+#include "base/fail_errno.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
@@ -8,8 +9,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* New entries inherit the group of a set-group-ID directory. A shipper that reacts to the creation
+ * of a file can therefore open it at once, which a chown after the creation would not ensure. */
+#define SHARED_DIRECTORY_MODE 02750
+#define SHARED_FILE_MODE 0640
+
 struct log_file {
     char *directory, *path;
+    gid_t group;
     int fd; /* -1: not open */
     dev_t device;
     ino_t inode;
@@ -21,6 +28,64 @@ char *log_file_path(const char *directory, unsigned number)
     return number == 0 ? g_strdup_printf("%s/" LOG_FILE_NAME, directory)
                        : g_strdup_printf("%s/" LOG_FILE_NAME ".%u", directory, number);
 }
+
+/* ---------------------------------------------------------------- access */
+
+static bool share(const char *path, gid_t group, mode_t mode)
+{
+    return chown(path, (uid_t)-1, group) == 0 && chmod(path, mode) == 0;
+}
+
+/* Symbolic links are not followed: what they point to is not known to be output. */
+static void share_entries(const char *directory, gid_t group)
+{
+    g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
+    const char *name;
+    while (entries != NULL && (name = g_dir_read_name(entries)) != NULL) {
+        g_autofree char *path = g_build_filename(directory, name, NULL);
+        struct stat status;
+        if (lstat(path, &status) != 0) continue;
+        bool is_directory = S_ISDIR(status.st_mode);
+        bool is_output = S_ISREG(status.st_mode) && g_str_has_prefix(name, LOG_FILE_NAME);
+        if (!is_directory && !is_output) continue;
+        /* One damaged or immutable file must not keep the agent from starting. */
+        if (!share(path, group, is_directory ? SHARED_DIRECTORY_MODE : SHARED_FILE_MODE))
+            g_warning("the log group cannot read path=%s error=%s", path, g_strerror(errno));
+        if (is_directory) share_entries(path, group);
+    }
+}
+
+static bool make_top_directory(const char *directory, gid_t group)
+{
+    return g_mkdir_with_parents(directory, 0700) == 0 &&
+           (group == LOG_FILE_NO_GROUP || share(directory, group, SHARED_DIRECTORY_MODE));
+}
+
+bool log_file_prepare(const char *directory, gid_t group, GError **error)
+{
+    struct stat status;
+    if (!make_top_directory(directory, group))
+        return fail_errno(error, "make directory", directory);
+    if (group != LOG_FILE_NO_GROUP) {
+        share_entries(directory, group);
+        return true;
+    }
+    bool was_shared =
+        stat(directory, &status) == 0 && (status.st_mode & 07777) == SHARED_DIRECTORY_MODE;
+    return !was_shared || chmod(directory, 0700) == 0 ||
+           fail_errno(error, "withdraw the group's access to", directory);
+}
+
+/* The directory above it may have been removed too. */
+static bool make_directory(const struct log_file *file)
+{
+    g_autofree char *top = g_path_get_dirname(file->directory);
+    mode_t mode = file->group == LOG_FILE_NO_GROUP ? 0700 : SHARED_DIRECTORY_MODE;
+    return make_top_directory(top, file->group) &&
+           (mkdir(file->directory, mode) == 0 || errno == EEXIST);
+}
+
+/* ---------------------------------------------------------------- writing */
 
 static void file_close(struct log_file *file)
 {
@@ -40,9 +105,10 @@ static bool file_open(struct log_file *file)
 {
     struct stat status;
     const int flags = O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC;
-    file->fd = open(file->path, flags, 0600);
-    if (file->fd < 0 && errno == ENOENT && g_mkdir_with_parents(file->directory, 0700) == 0)
-        file->fd = open(file->path, flags, 0600); /* its first output ever */
+    const mode_t mode = file->group == LOG_FILE_NO_GROUP ? 0600 : SHARED_FILE_MODE;
+    file->fd = open(file->path, flags, mode);
+    if (file->fd < 0 && errno == ENOENT && make_directory(file))
+        file->fd = open(file->path, flags, mode); /* its first output ever */
     if (file->fd < 0) return false;
     if (fstat(file->fd, &status) == 0) {
         file->device = status.st_dev;
@@ -126,11 +192,12 @@ size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, 
     return 0;
 }
 
-struct log_file *log_file_new(const char *directory)
+struct log_file *log_file_new(const char *directory, gid_t group)
 {
     struct log_file *file = g_new0(struct log_file, 1);
     file->directory = g_strdup(directory);
     file->path = g_build_filename(directory, LOG_FILE_NAME, NULL);
+    file->group = group;
     file->fd = -1;
     return file;
 }

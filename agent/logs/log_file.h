@@ -6,17 +6,24 @@
 #define BROOD_AGENT_LOGS_LOG_FILE_H
 
 #include <glib.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #define LOG_FILE_NAME "output.log"
+#define LOG_FILE_NO_GROUP ((gid_t) - 1)
+
+/* Creates `directory`, which holds the directories of all children, and lets `group` read it and
+ * everything in it. LOG_FILE_NO_GROUP withdraws the access that an earlier call has granted. */
+bool log_file_prepare(const char *directory, gid_t group, GError **error);
 
 /* The path of the file with that number, 0 being the newest. The caller frees it. */
 char *log_file_path(const char *directory, unsigned number);
 
 struct log_file;
-/* Creates and opens nothing before the first write. */
-struct log_file *log_file_new(const char *directory);
+/* Creates and opens nothing before the first write. `group` is that of log_file_prepare. */
+struct log_file *log_file_new(const char *directory, gid_t group);
 void log_file_free(struct log_file *file);
 
 /* Appends whole lines, and begins a new file whenever one has reached `max_bytes`; `keep` older

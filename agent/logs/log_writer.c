@@ -31,6 +31,7 @@ struct log_queue {
 struct log_writer {
     uv_async_t wake;
     char *directory;
+    gid_t group;
     void (*written)(struct log_queue *queue, int error, void *data);
     void *data;
     GThread *thread;
@@ -62,7 +63,7 @@ static int write_text(struct log_queue *queue, uint64_t max_bytes, unsigned keep
 {
     if (queue->file == NULL) {
         g_autofree char *directory = g_build_filename(queue->writer->directory, queue->name, NULL);
-        queue->file = log_file_new(directory);
+        queue->file = log_file_new(directory, queue->writer->group);
     }
     if (queue->refused > 0) {
         g_autoptr(GString) note = g_string_new(NULL);
@@ -174,12 +175,13 @@ static void on_wake(uv_async_t *wake)
     g_mutex_unlock(&writer->lock);
 }
 
-struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
+struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory, gid_t group,
                                    void (*written)(struct log_queue *queue, int error, void *data),
                                    void *data)
 {
     struct log_writer *writer = g_new0(struct log_writer, 1);
     writer->directory = g_strdup(directory);
+    writer->group = group;
     writer->written = written;
     writer->data = data;
     writer->by_name = g_hash_table_new(g_str_hash, g_str_equal);

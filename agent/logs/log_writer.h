@@ -13,9 +13,9 @@
 struct log_writer;
 struct log_queue; /* the unwritten output of one child */
 
-/* A child's files are in `<directory>/<name>`. The loop calls `written` after each write, with its
- * errno or 0. */
-struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory,
+/* A child's files are in `<directory>/<name>`; `group` is for log_file_new. The loop calls
+ * `written` after each write, with its errno or 0. */
+struct log_writer *log_writer_open(uv_loop_t *loop, const char *directory, gid_t group,
                                    void (*written)(struct log_queue *queue, int error, void *data),
                                    void *data);
 /* Flushes the queues, for at most LIMIT_OUTPUT_WAIT_MS. All must have been released. The loop's

@@ -2,10 +2,11 @@
 #include "agent/decide/formats/log_line.h"
 #include "agent/decide/last_words.h"
 #include "agent/decide/secret_mask.h"
+#include "agent/logs/log_file.h"
+#include "agent/logs/log_journal.h"
 #include "agent/logs/log_writer.h"
 #include "base/clock.h"
 #include "base/deadline.h"
-#include "base/error.h"
 #include "base/fail_errno.h"
 #include "model/limits.h"
 #include <errno.h>
@@ -29,19 +30,21 @@ struct logs {
     unsigned open_handles;
     char *directory;
     struct log_writer *writer;
-    GHashTable *streams;     /* set of struct stream */
-    GPtrArray *waiting;      /* streams that are paused until their queue has room */
-    struct deadline recheck; /* when to try to resume them */
-    GHashTable *words;       /* name → struct words, of its newest process; owned */
-    GPtrArray *watches;      /* struct logs_watch */
-    GString *text;           /* scratch */
+    struct log_journal *journal; /* NULL: none */
+    GHashTable *streams;         /* set of struct stream */
+    GPtrArray *waiting;          /* streams that are paused until their queue has room */
+    struct deadline recheck;     /* when to try to resume them */
+    GHashTable *words;           /* name → struct words, of its newest process; owned */
+    GPtrArray *watches;          /* struct logs_watch */
+    GString *text;               /* scratch */
     uint64_t complained_ms;
 };
 
 struct stream {
     struct logs *logs;
     struct log_queue *queue;
-    struct secret_mask *mask; /* NULL: its child has no secrets */
+    struct secret_mask *mask;  /* NULL: its child has no secrets */
+    struct log_source *source; /* NULL: there is no journal */
     int fd;
     bool waits;           /* it is among `logs->waiting` */
     uint64_t lost;        /* bytes, since its last line that was kept */
@@ -133,6 +136,7 @@ static void append(struct stream *stream, enum log_room room, const char *bytes,
     struct words *words = words_of(stream);
     if (words != NULL && words->last == NULL) words->last = g_new0(struct last_words, 1);
     if (words != NULL) last_words_add(words->last, bytes, size);
+    if (stream->source != NULL) log_source_write(stream->source, bytes, size);
     if (room == LOG_ROOM_NEVER) {
         stream->lost += size;
         warn_of_loss(stream->logs, stream->queue, "the disk takes nothing");
@@ -187,6 +191,7 @@ static void stream_close(struct stream *stream)
     logs_notify(logs, log_queue_name(stream->queue));
     log_queue_release(stream->queue);
     close(stream->fd);
+    log_source_close(stream->source);
     secret_mask_free(stream->mask);
     g_free(stream);
 }
@@ -272,6 +277,10 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
         stream->line =
             (struct log_line){.stream = streams[i], .epoch = epoch, .incarnation = incarnation};
         stream->mask = secret_mask_new(spec);
+        if (logs->journal != NULL) {
+            stream->source = log_source_open(logs->journal, name,
+                                             spec != NULL ? spec->service : NULL, stream->line);
+        }
         set_limits(stream->queue, spec != NULL ? spec->logs : NULL);
         g_hash_table_add(logs->streams, stream);
         if (i == 1) {
@@ -305,13 +314,11 @@ char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint3
 
 /* ---------------------------------------------------------------- the whole */
 
-struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
+struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_options options,
+                       GError **error)
 {
-    if (g_mkdir_with_parents(directory, 0700) != 0) {
-        error_set(error, error_code_from_errno(errno), "make directory '%s': %s", directory,
-                  g_strerror(errno));
-        return NULL;
-    }
+    gid_t group = options.has_group ? options.group : LOG_FILE_NO_GROUP;
+    if (!log_file_prepare(directory, group, error)) return NULL;
     struct logs *logs = g_new0(struct logs, 1);
     logs->pipes = epoll_create1(EPOLL_CLOEXEC);
     if (logs->pipes < 0 || uv_poll_init(loop, &logs->poll, logs->pipes) != 0) {
@@ -322,7 +329,8 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
     }
     logs->poll.data = logs;
     logs->directory = g_strdup(directory);
-    logs->writer = log_writer_open(loop, directory, on_written, logs);
+    logs->writer = log_writer_open(loop, directory, group, on_written, logs);
+    if (options.journal != NULL) logs->journal = log_journal_open(options.journal);
     logs->waiting = g_ptr_array_new();
     deadline_open(&logs->recheck, loop, resume_streams, logs);
     logs->streams = g_hash_table_new(NULL, NULL);
@@ -354,6 +362,7 @@ void logs_close(struct logs *logs)
     if (logs == NULL) return;
     logs_detach_all(logs);
     log_writer_close(logs->writer);
+    log_journal_close(logs->journal);
     g_hash_table_destroy(logs->streams);
     g_hash_table_destroy(logs->words);
     g_ptr_array_free(logs->waiting, TRUE);
@@ -394,10 +403,16 @@ bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch)
 void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
                       uint64_t bytes)
 {
+    static const char why[] = "the agent did not read it";
+    const struct log_line line = {.stream = LOG_BROOD, .epoch = epoch, .incarnation = incarnation};
     struct log_queue *queue = log_writer_queue(logs->writer, name);
-    write_lost(logs, queue, (struct log_line){.epoch = epoch, .incarnation = incarnation}, bytes,
-               "the agent did not read it");
+    write_lost(logs, queue, line, bytes, why);
     log_queue_release(queue);
+    if (logs->journal == NULL) return;
+    g_autofree char *sentence = log_line_describe_loss(bytes, why);
+    struct log_source *source = log_source_open(logs->journal, name, NULL, line);
+    log_source_write(source, sentence, strlen(sentence));
+    log_source_close(source);
 }
 
 void logs_prune(struct logs *logs, GHashTable *known, uint64_t age_s)

@@ -10,9 +10,17 @@
 #include <stdint.h>
 #include <uv.h>
 
+/* How the output reaches other systems. All zero: it does not. */
+struct logs_options {
+    GLogWriterFunc journal; /* for log_journal_open; NULL: nothing is sent to the journal */
+    bool has_group;
+    gid_t group; /* may read the files */
+};
+
 struct logs;
-/* Creates the directory if needed. */
-struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error);
+/* Creates the directory if needed, and sets who may read it. */
+struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_options options,
+                       GError **error);
 /* Drains the pipes and flushes the files. The loop's next turn frees it. Accepts NULL. */
 void logs_close(struct logs *logs);
 /* Drains and closes every pipe, also one that a process outside of its child still holds, which

@@ -16,6 +16,7 @@
 #include "model/spec/spec.h"
 #include "warden/protocol.h"
 #include <errno.h>
+#include <grp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -27,8 +28,9 @@
 
 static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
-        *join_token_file, *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file;
-    bool insecure;
+        *join_token_file, *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file,
+        *log_group;
+    bool insecure, log_journal;
     int weight;
     char **labels;
     int64_t stop_within_ms;
@@ -37,6 +39,7 @@ static struct {
     .weight = 1, .stop_within_ms = STOP_WITHIN_DEFAULT_MS, .cache_bytes = UINT64_C(10) << 30};
 
 static struct secret_keys *secret_keys; /* of --secrets-key-file */
+static gid_t log_gid;                   /* of --log-group */
 
 static const struct cli_option agent_options[] = {
     {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Node name (default: the host name)"},
@@ -67,6 +70,10 @@ static const struct cli_option agent_options[] = {
      "(default: 10m)"},
     {"artifact-cache-size", 0, OPTION_SIZE(&options.cache_bytes),
      "Above this size, remove the oldest artifacts that no child needs (default: 10GiB)"},
+    {"log-journal", 0, OPTION_SWITCH(&options.log_journal),
+     "Also send the children's output to the systemd journal"},
+    {"log-group", 0, OPTION_TEXT(&options.log_group, "GROUP"),
+     "Let this group, such as a log shipper's, read the children's output in DIR/logs"},
     {"watchdog", 0, OPTION_TEXT(&options.watchdog, "DEVICE"),
      "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails"},
     {"agent-pid-file", 0, OPTION_TEXT(&options.agent_pid_file, "FILE"),
@@ -93,7 +100,10 @@ static const char *find_connection_fault(void)
         return "--servers: write http://HOST:PORT or https://HOST:PORT, several separated by "
                "commas";
     bool https = endpoints_use_tls(endpoints);
+    bool has_proxy = endpoints_have_proxy(endpoints);
     endpoints_free(endpoints);
+    if (has_proxy)
+        return "--servers: write HOST:PORT without a path; an agent cannot use a reverse proxy";
     if (https != tls) return "--tls-ca and https:// in --servers go together";
     if ((options.tls_cert == NULL) != (options.tls_key == NULL))
         return "--tls-cert and --tls-key go together";
@@ -115,6 +125,50 @@ static bool open_tls(struct tls_watch **watch)
     if (options.tls_ca == NULL || (*watch = tls_watch_open(&files, &error)) != NULL) return true;
     command_fail(EXIT_FAILED, "%s", error->message);
     return false;
+}
+
+static bool may_give_files_to(gid_t group)
+{
+    int count = MAX(getgroups(0, NULL), 0);
+    g_autofree gid_t *groups = g_new(gid_t, count);
+    bool may = geteuid() == 0 || getegid() == group;
+    for (int i = getgroups(count, groups); i > 0 && !may; i--)
+        may = groups[i - 1] == group;
+    return may;
+}
+
+/* Sets log_gid. False after an error message. */
+static bool resolve_log_group(void)
+{
+    guint64 number;
+    if (options.log_group == NULL) return true;
+    if (!g_ascii_string_to_unsigned(options.log_group, 10, 0, (gid_t)-1 - 1, &number, NULL)) {
+        const struct group *group = getgrnam(options.log_group);
+        if (group == NULL) {
+            command_fail(EXIT_USAGE, "--log-group: there is no group '%s'", options.log_group);
+            return false;
+        }
+        number = group->gr_gid;
+    }
+    log_gid = (gid_t)number;
+    if (may_give_files_to(log_gid)) return true;
+    command_fail(EXIT_USAGE, "--log-group: the agent's user is not a member of '%s'",
+                 options.log_group);
+    return false;
+}
+
+/* The modes of the directories above the logs are the administrator's, and an ACL may grant what
+ * they deny, so this only warns. */
+static void warn_of_closed_directories(const char *directory)
+{
+    struct stat status;
+    if (stat(directory, &status) == 0 &&
+        (status.st_mode & (status.st_gid == log_gid ? S_IXGRP : S_IXOTH)) == 0) {
+        g_warning("--log-group: the group '%s' cannot pass through %s; allow it with chmod a+x",
+                  options.log_group, directory);
+    }
+    g_autofree char *parent = g_path_get_dirname(directory);
+    if (strcmp(parent, directory) != 0) warn_of_closed_directories(parent);
 }
 
 static bool check_options(void)
@@ -162,7 +216,7 @@ static bool check_options(void)
             return false;
         }
     }
-    return true;
+    return resolve_log_group();
 }
 
 /* Paths must mean the same to the warden, whose working directory is "/". */
@@ -350,6 +404,10 @@ static char **warden_arguments(const char *warden, const char *program)
     add(arguments, "--stop-within", stop_within);
     g_autofree char *cache_size = g_strdup_printf("%" G_GUINT64_FORMAT, options.cache_bytes);
     add(arguments, "--artifact-cache-size", cache_size);
+    if (options.log_journal) g_ptr_array_add(arguments, g_strdup("--log-journal"));
+    /* As a number, so that a restart of the worker does not depend on the name service. */
+    g_autofree char *log_group = g_strdup_printf("%u", (unsigned)log_gid);
+    add(arguments, "--log-group", options.log_group != NULL ? log_group : NULL);
     g_autofree char *weight = g_strdup_printf("%d", options.weight);
     add(arguments, "--weight", weight);
     add(arguments, "--agent-pid-file", options.agent_pid_file);
@@ -393,6 +451,7 @@ static int run_agent(const struct invocation *call)
     global_options.server = options.servers;
     global_options.cacert = options.tls_ca;
     log_start("agent");
+    if (options.log_group != NULL) warn_of_closed_directories(options.data_dir);
     int exit_code = node_join(options.name, options.data_dir, options.join_token_file);
     if (exit_code != EXIT_DONE) return exit_code;
     if (!make_warden_arguments(&arguments)) return EXIT_FAILED;
@@ -482,6 +541,9 @@ static int run_agent_worker(const struct invocation *call)
     signal(SIGPIPE, SIG_IGN);
     g_autofree char *libexec = g_path_get_dirname(warden[0]);
     g_autofree char *unpacker = g_build_filename(libexec, "brood-unpack", NULL);
+    const struct logs_options logs = {.journal = options.log_journal ? g_log_writer_journald : NULL,
+                                      .has_group = options.log_group != NULL,
+                                      .group = log_gid};
     struct agent_options settings = {.name = options.name,
                                      .servers = options.servers,
                                      .data_dir = options.data_dir,
@@ -492,6 +554,7 @@ static int run_agent_worker(const struct invocation *call)
                                      .stop_within_ms = options.stop_within_ms,
                                      .artifact_cache_bytes = options.cache_bytes,
                                      .unpacker = unpacker,
+                                     .logs = logs,
                                      .secret_keys = secret_keys,
                                      .version = PACKAGE_VERSION,
                                      .token = token,

@@ -12,10 +12,12 @@
 
 static char nothing;
 
-struct logs *logs_open(uv_loop_t *loop, const char *directory, GError **error)
+struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_options options,
+                       GError **error)
 {
     (void)loop;
     (void)directory;
+    (void)options;
     (void)error;
     return (struct logs *)&nothing;
 }

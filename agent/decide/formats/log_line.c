@@ -5,6 +5,11 @@
 
 static const char *const names[] = {"stdout", "stderr", "brood"};
 
+const char *log_line_stream_name(enum log_line_stream stream)
+{
+    return names[stream];
+}
+
 static int write_mark(const struct log_line *line, char mark[static LOG_LINE_MARK_MAX])
 {
     return snprintf(mark, LOG_LINE_MARK_MAX, "%" PRIu64 " %s%s %" PRIu64 ".%" PRIu32 " ",
@@ -31,10 +36,15 @@ void log_line_write(GString *text, struct log_line line, const char *bytes, size
     }
 }
 
+char *log_line_describe_loss(uint64_t bytes, const char *why)
+{
+    return g_strdup_printf("brood: about %" PRIu64 " bytes of output are lost here: %s\n", bytes,
+                           why);
+}
+
 void log_line_write_lost(GString *text, struct log_line line, uint64_t bytes, const char *why)
 {
-    g_autofree char *sentence =
-        g_strdup_printf("brood: about %" PRIu64 " bytes of output are lost here: %s\n", bytes, why);
+    g_autofree char *sentence = log_line_describe_loss(bytes, why);
     line.stream = LOG_BROOD;
     log_line_write(text, line, sentence, strlen(sentence));
 }

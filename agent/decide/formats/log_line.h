@@ -18,6 +18,9 @@
 
 enum log_line_stream { LOG_STDOUT, LOG_STDERR, LOG_BROOD };
 
+/* "stdout", "stderr" or "brood". */
+const char *log_line_stream_name(enum log_line_stream stream);
+
 struct log_line {
     uint64_t at_ms;
     enum log_line_stream stream;
@@ -30,7 +33,9 @@ struct log_line {
  * last. */
 void log_line_write(GString *text, struct log_line line, const char *bytes, size_t size);
 
-/* Appends brood's own line: so many bytes are missing here, and why. */
+/* The sentence, with its newline, that says how many bytes are missing and why. For g_free. */
+char *log_line_describe_loss(uint64_t bytes, const char *why);
+/* Appends that sentence as brood's own line. */
 void log_line_write_lost(GString *text, struct log_line line, uint64_t bytes, const char *why);
 
 /* Reads the mark at `bytes`: how long it is; 0 when this is no line of ours. */

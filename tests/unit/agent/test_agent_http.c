@@ -44,7 +44,7 @@ static void set_up(void)
     ended_epoch = 4;
     directory = g_dir_make_tmp("brood-http-XXXXXX", NULL);
     ck_assert_int_eq(uv_loop_init(&loop), 0);
-    logs = logs_open(&loop, directory, NULL);
+    logs = logs_open(&loop, directory, (struct logs_options){0}, NULL);
     http = agent_http_open(&loop, "127.0.0.1:0", NULL, logs, &hooks, NULL);
     client = client_open(&loop, NULL);
     ck_assert_ptr_nonnull(http);

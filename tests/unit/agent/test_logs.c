@@ -1,4 +1,5 @@
 #include "agent/logs/log_file.h"
+#include "agent/logs/log_journal.h"
 #include "agent/logs/log_reader.h"
 #include "agent/logs/logs.h"
 #include "base/clock.h"
@@ -8,6 +9,7 @@
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
 #include <glib/gstdio.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -34,7 +36,7 @@ static void set_up(void)
 {
     directory = g_dir_make_tmp("brood-logs-XXXXXX", NULL);
     ck_assert_int_eq(uv_loop_init(&loop), 0);
-    logs = logs_open(&loop, directory, NULL);
+    logs = logs_open(&loop, directory, (struct logs_options){0}, NULL);
     brood__log_limits__init(&limits);
     attach("web", 5);
 }
@@ -305,7 +307,8 @@ START_TEST(a_loss_that_is_reported_after_the_end_removes_no_output)
 {
     write_text(out_fd, "kept\n");
     logs_close(logs);
-    logs = logs_open(&loop, directory, NULL); /* the next agent, which finds the process ended */
+    logs = logs_open(&loop, directory, (struct logs_options){0},
+                     NULL); /* the next agent, which finds the process ended */
     logs_report_lost(logs, "web", 5, 1, 42);
     while (!logs_settle(logs, "web")) {}
     struct log_reader *reader = open_reader(following, 10);
@@ -489,6 +492,131 @@ START_TEST(a_watch_is_told_of_its_child_alone)
 }
 END_TEST
 
+static void reopen(struct logs_options options)
+{
+    close(out_fd), close(err_fd);
+    logs_close(logs);
+    logs = logs_open(&loop, directory, options, NULL);
+    attach("web", 5);
+}
+
+static void expect_access(const char *name, mode_t mode, gid_t group)
+{
+    g_autofree char *path = g_build_filename(directory, name, NULL);
+    struct stat status;
+    ck_assert_int_eq(stat(path, &status), 0);
+    ck_assert_uint_eq(status.st_mode & 07777, mode);
+    ck_assert_uint_eq(status.st_gid, group);
+}
+
+START_TEST(a_group_can_read_existing_rotated_and_recreated_files_until_that_is_withdrawn)
+{
+    gid_t group = geteuid() == 0 ? 4242 : getegid();
+    umask(022);
+    write_text(out_fd, "before\n");
+    expect_access("web/output.log", 0600, getegid());
+    limits.max_bytes = 1;
+    reopen((struct logs_options){.has_group = true, .group = group});
+    write_text(out_fd, "after\n");
+    expect_access("web/output.log.1", 0640, group);
+    for (int round = 0; round < 2; round++) {
+        expect_access("", 02750, group);
+        expect_access("web", 02750, group);
+        expect_access("web/output.log", 0640, group);
+        ck_assert(folder_remove(directory, NULL));
+        write_text(out_fd, "again\n");
+    }
+    reopen((struct logs_options){0});
+    expect_access("", 0700, group);
+}
+END_TEST
+
+static GAsyncQueue *entries; /* "NAME=value NAME=value " */
+static GMutex journal_stall;
+static int journal_is_absent;
+
+static GLogWriterOutput record_entry(GLogLevelFlags level, const GLogField *fields, gsize count,
+                                     void *data)
+{
+    (void)level, (void)data;
+    g_mutex_lock(&journal_stall);
+    g_mutex_unlock(&journal_stall);
+    bool is_absent = g_atomic_int_get(&journal_is_absent);
+    GString *entry = g_string_new(NULL);
+    for (gsize i = 0; i < count; i++) {
+        g_string_append_printf(entry, "%s=", fields[i].key);
+        g_string_append_len(entry, fields[i].value, fields[i].length);
+        g_string_append_c(entry, ' ');
+    }
+    g_async_queue_push(entries, g_string_free(entry, FALSE));
+    return is_absent ? G_LOG_WRITER_UNHANDLED : G_LOG_WRITER_HANDLED;
+}
+
+static void open_with_journal(void)
+{
+    entries = g_async_queue_new_full(g_free);
+    reopen((struct logs_options){.journal = record_entry});
+}
+
+static void expect_entry(const char *prefix)
+{
+    g_autofree char *entry = g_async_queue_pop(entries);
+    ck_assert_msg(g_str_has_prefix(entry, prefix), "the entry is '%.300s'", entry);
+}
+
+START_TEST(the_journal_gets_whole_lines_with_their_fields)
+{
+    open_with_journal();
+    write_text(out_fd, "one ");
+    write_text(err_fd, "oops\n");
+    write_text(out_fd, "line\nno end");
+    expect_entry("MESSAGE=oops PRIORITY=3 SYSLOG_IDENTIFIER=web BROOD_CHILD=web "
+                 "BROOD_STREAM=stderr BROOD_EPOCH=5 BROOD_INCARNATION=1 ");
+    expect_entry("MESSAGE=one line PRIORITY=6 ");
+    logs_detach_all(logs);
+    expect_entry("MESSAGE=no end PRIORITY=6 ");
+    logs_report_lost(logs, "web", 5, 1, 7);
+    expect_entry("MESSAGE=brood: about 7 bytes of output are lost here");
+}
+END_TEST
+
+START_TEST(a_stalled_journal_costs_no_line_of_the_files_and_learns_what_it_has_missed)
+{
+    enum { LINE_BYTES = 4096, LINES = 2 * LOG_JOURNAL_SOURCE_BYTES / LINE_BYTES };
+    g_autofree char *line = g_strnfill(LINE_BYTES, 'x');
+    line[LINE_BYTES - 1] = '\n';
+    open_with_journal();
+    g_mutex_lock(&journal_stall);
+    for (int i = 0; i < LINES; i++)
+        write_text(out_fd, line);
+    struct log_reader *reader = open_reader((struct log_reader_options){.filter = both}, LINES);
+    g_autoptr(GString) text = read_text(reader);
+    log_reader_free(reader);
+    ck_assert_uint_eq(text->len, LINES * LINE_BYTES);
+    g_mutex_unlock(&journal_stall);
+    unsigned sent = 0, dropped = 0;
+    while (sent + dropped < LINES) {
+        g_autofree char *entry = g_async_queue_pop(entries);
+        sent += sscanf(entry, "MESSAGE=brood: %u lines of stdout", &dropped) == 0;
+    }
+    ck_assert_uint_gt(dropped, 0);
+    ck_assert_uint_eq(sent + dropped, LINES);
+}
+END_TEST
+
+START_TEST(lines_that_an_absent_journal_refused_are_reported_when_it_is_back)
+{
+    open_with_journal();
+    g_atomic_int_set(&journal_is_absent, true);
+    write_text(out_fd, "a\nb\n");
+    expect_entry("MESSAGE=a ");
+    g_atomic_int_set(&journal_is_absent, false);
+    write_text(out_fd, "c\n");
+    expect_entry("MESSAGE=c ");
+    expect_entry("MESSAGE=brood: 2 lines of stdout were not sent to the journal PRIORITY=4 ");
+}
+END_TEST
+
 Suite *suite_logs(void)
 {
     Suite *suite = suite_create("logs");
@@ -518,6 +646,12 @@ Suite *suite_logs(void)
     tcase_add_test(files, old_output_of_what_is_gone_is_removed);
     tcase_add_test(files, the_last_words_of_a_process_are_read_to_their_end_and_told_once);
     tcase_add_test(files, a_watch_is_told_of_its_child_alone);
+    tcase_add_test(files,
+                   a_group_can_read_existing_rotated_and_recreated_files_until_that_is_withdrawn);
+    tcase_add_test(files, the_journal_gets_whole_lines_with_their_fields);
+    tcase_add_test(files,
+                   a_stalled_journal_costs_no_line_of_the_files_and_learns_what_it_has_missed);
+    tcase_add_test(files, lines_that_an_absent_journal_refused_are_reported_when_it_is_back);
     suite_add_tcase(suite, files);
     return suite;
 }

@@ -42,7 +42,7 @@ static void set_up(void)
 {
     directory = g_dir_make_tmp("brood-messages-XXXXXX", NULL);
     ck_assert_int_eq(uv_loop_init(&loop), 0);
-    logs = logs_open(&loop, directory, NULL);
+    logs = logs_open(&loop, directory, (struct logs_options){0}, NULL);
     channels = channels_open(&loop);
     struct agent_http_hooks hooks = {.knows = knows, .runs = runs, .channels = channels};
     http = agent_http_open(&loop, "127.0.0.1:0", NULL, logs, &hooks, NULL);
