@@ -449,6 +449,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->reports = reports_new();
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->supervisor, on_data_found, agent);
+    agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     agent->launch = launch_new(options->name, options->data_dir);
     if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
@@ -471,6 +472,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
         return false;
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
+    http_hooks.usage = agent->usage;
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
     if (agent->http == NULL || !open_session(agent, error)) return false;
@@ -493,6 +495,7 @@ void agent_close(struct agent *agent)
     status_socket_close(agent->status);
     session_close(agent->session);
     agent_http_close(agent->http);
+    usage_close(agent->usage);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     channels_close(agent->channels);
     deadline_close(&agent->timer);

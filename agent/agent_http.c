@@ -1,6 +1,7 @@
 #include "agent/agent_http.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/message_request.h"
+#include "base/message.h"
 #include "base/origin.h"
 #include "http/serve/connections.h"
 #include "http/serve/driver.h"
@@ -18,6 +19,9 @@
 #define PATH_BEGIN "/v1/children/"
 #define PATH_END "/logs"
 #define PATH_MESSAGES "/v1/messages"
+#define PATH_USAGE "/v1/usage"
+#define PATH_METRICS "/metrics"
+#define METRICS_CLIENT "metrics" /* the client whose certificate may read PATH_METRICS */
 
 struct agent_http {
     uv_loop_t *loop;
@@ -158,6 +162,24 @@ static enum MHD_Result continue_logs(const struct pending *pending,
     return log_request_respond(pending->log);
 }
 
+static enum MHD_Result respond_usage(const struct agent_http *http,
+                                     struct MHD_Connection *connection)
+{
+    const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "name");
+    const char *history = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "history");
+    message_autofree Brood__Usage *report =
+        usage_report(http->hooks.usage, name, g_strcmp0(history, "1") == 0);
+    g_autofree char *text = json_encode_text(&report->base, NULL);
+    return respond_text(connection, MHD_HTTP_OK, "application/json", text);
+}
+
+static enum MHD_Result respond_metrics(const struct agent_http *http,
+                                       struct MHD_Connection *connection)
+{
+    g_autofree char *text = usage_metrics(http->hooks.usage);
+    return respond_text(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text);
+}
+
 static const char *header(struct MHD_Connection *connection, const char *name)
 {
     return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
@@ -178,9 +200,13 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     g_autoptr(GError) error = NULL;
     if (!tls_connection_identify(tls, &sender, &error))
         return fault_set(fault, FAULT_UNAUTHORIZED, "", "%s", error->message);
-    return sender.role == TLS_SERVER ||
-           fault_set(fault, sender.role == TLS_NOBODY ? FAULT_UNAUTHORIZED : FAULT_FORBIDDEN, "",
-                     "an agent answers only to a server's certificate");
+    if (sender.role == TLS_SERVER) return true;
+    enum fault_code code = sender.role == TLS_NOBODY ? FAULT_UNAUTHORIZED : FAULT_FORBIDDEN;
+    if (strcmp(path, PATH_METRICS) != 0)
+        return fault_set(fault, code, "", "an agent answers only to a server's certificate");
+    return (sender.role == TLS_CLIENT && strcmp(sender.name, METRICS_CLIENT) == 0) ||
+           fault_set(fault, code, "", "an agent's metrics need the certificate of the client '%s'",
+                     METRICS_CLIENT);
 }
 
 static bool has_begun(const struct pending *pending)
@@ -207,13 +233,16 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         *body_size = 0; /* nothing else takes a body */
         return MHD_YES;
     }
-    bool is_live = strcmp(path, "/livez") == 0;
+    bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
+    bool is_metrics = strcmp(path, PATH_METRICS) == 0;
     g_autofree char *name = name_in_path(path);
-    if (!is_live && name == NULL)
+    if (!is_live && !is_usage && !is_metrics && name == NULL)
         return respond_problem(connection, FAULT_NOT_FOUND, "", "there is no such path");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0)
         return respond_problem(connection, FAULT_NOT_ALLOWED, "", "only GET is possible here");
     if (is_live) return respond_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
+    if (is_usage) return respond_usage(http, connection);
+    if (is_metrics) return respond_metrics(http, connection);
     return begin_logs(http, connection, name, slot);
 }
 

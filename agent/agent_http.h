@@ -1,9 +1,11 @@
 /* agent_http.h — the agent's own HTTP: output of its children and messages to them, for servers
- * to pass on, and /livez.
+ * to pass on; resource usage; and /livez.
  * libmicrohttpd without a thread, driven by the loop. Loop thread only.
  *
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
  *     POST /v1/messages, see message_request.h
+ *     GET /v1/usage?name=CHILD&history=0|1
+ *     GET /metrics
  *     GET /livez
  *
  * `until` leaves out later epochs. With it or `epoch`, what is followed ends when that epoch is
@@ -13,6 +15,7 @@
 
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
+#include "agent/usage/usage.h"
 #include "tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -26,11 +29,13 @@ struct agent_http_hooks {
     /* Are this epoch and all earlier ones over on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
+    const struct usage *usage;
 };
 
 struct agent_http;
 /* `address` is host:port; port 0 is chosen by the kernel. With `tls`, which is borrowed, it
- * speaks TLS with a new key, and serves only those who have a server's certificate. */
+ * speaks TLS with a new key, and serves only those who have a server's certificate; /metrics also
+ * the client named "metrics". */
 struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
                                    struct logs *logs, const struct agent_http_hooks *hooks,
                                    GError **error);

@@ -18,6 +18,7 @@
 #include "agent/start/launch.h"
 #include "agent/status_socket.h"
 #include "agent/store/store.h"
+#include "agent/usage/usage.h"
 #include "agent/warden_link.h"
 #include "base/deadline.h"
 #include "model/limits.h"
@@ -48,6 +49,7 @@ struct agent {
     struct artifact_needs *artifacts;
     struct logs *logs;
     struct data_watch *data_watch;
+    struct usage *usage;
     struct channels *channels;
     struct handoffs *handoffs;
     struct agent_http *http;

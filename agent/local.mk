@@ -37,6 +37,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/formats/channel_line.c agent/decide/formats/channel_line.h \
 	agent/decide/formats/end_mark.c agent/decide/formats/end_mark.h \
 	agent/decide/formats/http_response.c agent/decide/formats/http_response.h \
+	agent/decide/formats/kernel_text.c agent/decide/formats/kernel_text.h \
 	agent/decide/formats/log_line.c agent/decide/formats/log_line.h \
 	agent/decide/formats/notify_message.c agent/decide/formats/notify_message.h \
 	agent/decide/supervisor/supervisor.c agent/decide/supervisor/supervisor.h \
@@ -49,6 +50,9 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor/supervisor_life.c agent/decide/supervisor/supervisor_life.h \
 	agent/decide/supervisor/supervisor_processes.c \
 	agent/decide/supervisor/supervisor_transition.c \
+	agent/decide/usage/process_sums.c agent/decide/usage/process_sums.h \
+	agent/decide/usage/usage_metrics.c agent/decide/usage/usage_metrics.h \
+	agent/decide/usage/usage_table.c agent/decide/usage/usage_table.h \
 	agent/logs/log_file.c agent/logs/log_file.h \
 	agent/logs/log_journal.c agent/logs/log_journal.h \
 	agent/logs/log_reader.c agent/logs/log_reader.h \
@@ -75,7 +79,9 @@ agent_libagent_a_SOURCES = \
 	agent/store/agent_identity.c agent/store/agent_identity.h \
 	agent/store/record_file.c agent/store/record_file.h \
 	agent/store/secret_files.c agent/store/secret_files.h \
-	agent/store/store.c agent/store/store.h
+	agent/store/store.c agent/store/store.h \
+	agent/usage/sampler.c agent/usage/sampler.h \
+	agent/usage/usage.c agent/usage/usage.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += warden/kernel/spawn.c
 # The agent and the runner read the kernel's files as the warden does.

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define ANCESTORS_MAX 64
@@ -84,6 +85,9 @@ static void add_cgroup(const char *path, GArray *pids)
         if (end == at) break;
         if (pid > 0) g_array_append_val(pids, pid); /* 0: one outside of our namespace */
     }
+    /* A cgroup has dozens of files and seldom a directory, which its link count reveals. */
+    struct stat status;
+    if (stat(path, &status) != 0 || status.st_nlink == 2) return;
     g_autoptr(GDir) below = g_dir_open(path, 0, NULL);
     const char *name;
     while (below != NULL && (name = g_dir_read_name(below)) != NULL) {
@@ -92,12 +96,27 @@ static void add_cgroup(const char *path, GArray *pids)
     }
 }
 
+static int compare_pids(const void *first, const void *second)
+{
+    return *(const pid_t *)first - *(const pid_t *)second;
+}
+
+/* A process that moves to another cgroup while they are read may be listed twice. */
+static void remove_duplicates(GArray *pids)
+{
+    g_array_sort(pids, compare_pids);
+    for (guint i = pids->len; i > 1; i--)
+        if (g_array_index(pids, pid_t, i - 1) == g_array_index(pids, pid_t, i - 2))
+            g_array_remove_index(pids, i - 1);
+}
+
 GArray *process_owner_pids(const struct process_owner *owner)
 {
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
     g_autofree char *cgroup = process_owner_cgroup(owner);
     if (cgroup != NULL) {
         add_cgroup(cgroup, pids);
+        remove_duplicates(pids);
         return pids;
     }
     g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);

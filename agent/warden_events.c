@@ -24,8 +24,9 @@ static void on_hello(const struct warden_hello *message, void *data)
     g_autoptr(GError) error = NULL;
     agent->weak = message->weak != 0;
     g_strlcpy(agent->cgroup, message->cgroup, sizeof agent->cgroup);
-    child_checks_set_cgroup(agent->checks, agent->weak ? NULL : agent->cgroup,
-                            warden_fenced_prefix(message->protocol));
+    const char *cgroup = agent->weak ? NULL : agent->cgroup;
+    child_checks_set_cgroup(agent->checks, cgroup, warden_fenced_prefix(message->protocol));
+    usage_start(agent->usage, cgroup, warden_fenced_prefix(message->protocol));
     /* A new warden has no lease. Give it the one that was saved when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
     if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)

@@ -41,6 +41,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/status.c \
 	cli/commands/supervisors.c \
 	cli/commands/tls.c \
+	cli/commands/top.c \
 	cli/manifest/manifest_export.c cli/manifest/manifest_export.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
@@ -57,6 +58,7 @@ cli_libcli_a_SOURCES = \
 	cli/output/human.c cli/output/human.h \
 	cli/output/show.c cli/output/show.h \
 	cli/output/table.c cli/output/table.h \
+	cli/output/usage_text.c cli/output/usage_text.h \
 	cli/wait/drain_wait.c cli/wait/drain_wait.h \
 	cli/wait/job.c cli/wait/job.h \
 	cli/wait/log_follower.c cli/wait/log_follower.h \

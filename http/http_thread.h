@@ -55,7 +55,8 @@ struct http_thread {
     char request_prefix[32];
     size_t request_prefix_size;
 
-    unsigned deliveries; /* messages to children that are under way */
+    unsigned deliveries;    /* messages to children that are under way */
+    unsigned usage_surveys; /* requests for resource usage that wait for agents */
     unsigned event_streams;
     struct response_budget assignment_budget;
 

@@ -37,6 +37,7 @@ http_libhttp_a_SOURCES = \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
 	http/api/tokens.c \
+	http/api/usage.c \
 	http/api/blobs/blob_receive.c \
 	http/api/blobs/blob_replicate.c \
 	http/api/blobs/blob_send.c \

@@ -134,6 +134,9 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/deployments/{id}/restore", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_restore),
 
+    ROUTE(GET, "/v1/usage", READ, EACH, .where = HERE, .handle = usage_get,
+          .parameters = {"node", "name", "service", "history", "timeout_ms"}),
+
     ROUTE(GET, "/v1/nodes", READ, ANY, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
           .handle = nodes_list, .interest = nodes_interest, .parameters = {PAGES}),
     ROUTE(GET, NODE, READ, ANY, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
 #include <stdio.h>
@@ -63,6 +64,8 @@ static const struct column wide_columns[] = {
     {"PID", "pid", cell_positive},
     {"RESTARTS", "restarts", cell_number},
     {"SINCE", NULL, cell_since},
+    {"CPU", "usage.cpu_millis", cell_cpu},
+    {"MEMORY", "usage.memory_bytes", cell_bytes},
     {"EPOCH", "epoch", cell_positive},
     {"INCARNATION", "incarnation", cell_positive},
     {"GENERATION", "generation", cell_positive},
@@ -81,6 +84,7 @@ static const struct column replica_columns[] = {
     {"REPLICA", "name", cell_text},        {"STATE", "state", cell_state},
     {"REVISION", "revision", cell_number}, {"NODE", "node", cell_text},
     {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
+    {"CPU", "usage.cpu_millis", cell_cpu}, {"MEMORY", "usage.memory_bytes", cell_bytes},
     {"REASON", "reason", cell_text},       {0},
 };
 
@@ -145,6 +149,8 @@ static void print_children(struct api *api, struct api_response *response)
     case OUTPUT_NAME: cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item)); break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: {
+        struct usage_query query = {.node = options.node, .service = options.service};
+        if (global_options.output == OUTPUT_WIDE) usage_add_to_children(api, &query, items);
         g_autofree char *text = children_table(items, global_options.output == OUTPUT_WIDE);
         if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
         fputs(text, stdout);
@@ -210,9 +216,10 @@ static int print_service(struct api *api, const struct resource *resource)
     g_autofree char *path = resource_replicas_path(resource);
     g_auto(api_response) replicas = {0};
     if (!pages_get(api, path, 0, 0, &replicas)) return api_fail(&replicas);
+    cJSON *items = json_member(replicas.json, "items");
+    usage_add_to_children(api, &(struct usage_query){.service = resource->name}, items);
     show_service(resource->service);
     putchar('\n');
-    cJSON *items = json_member(replicas.json, "items");
     sort_problems_first(items);
     show_table(columns_table(replica_columns, items));
     return EXIT_DONE;
@@ -232,7 +239,10 @@ static int run_show(const struct invocation *call)
         exit_code = print_service(call->api, &resource);
     } else {
         g_autofree char *path = resource_path(&resource, "/events");
-        show_child(response.json);
+        g_autoptr(cJSON) children = cJSON_CreateArray();
+        cJSON_AddItemToArray(children, g_steal_pointer(&response.json));
+        usage_add_to_children(call->api, &(struct usage_query){.name = resource.name}, children);
+        show_child(children->child);
         if (api_get(call->api, path, &events)) show_events(&events);
     }
     return exit_code;
@@ -243,8 +253,8 @@ const struct command show_command = {
     .summary = "Show a service or a child",
     .usage = "NAME",
     .description =
-        "Shows a child's status, spec and recent events; or a service's status, template\n"
-        "and replicas.",
+        "Shows a child's status, resource usage, spec and recent events; or a service's\n"
+        "status, template and replicas.",
     .arguments = {1, 1},
     .run = run_show,
 };

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/human.h"
+#include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
 #include <glib.h>
@@ -302,6 +303,23 @@ static void show_schedule(const cJSON *schedule, const cJSON *status)
           json_number(status, "skipped"), json_number(status, "missed"));
 }
 
+static void show_usage(const cJSON *usage)
+{
+    if (usage == NULL) return;
+    g_autofree char *cpu = usage_cpu_text(json_member(usage, "cpu_millis"));
+    g_autofree char *cpu_time = usage_time_text(json_member(usage, "cpu_ms"));
+    g_autofree char *throttled = usage_time_text(json_member(usage, "throttled_ms"));
+    g_autofree char *memory = usage_bytes_text(json_member(usage, "memory_bytes"));
+    g_autofree char *input = usage_bytes_text(json_member(usage, "read_bytes"));
+    g_autofree char *output = usage_bytes_text(json_member(usage, "written_bytes"));
+    field("cpu", "%s, %s in total", cpu, cpu_time);
+    if (json_number(usage, "throttled_ms") > 0) field("throttled", "%s", throttled);
+    field("memory", "%s", memory);
+    if (json_number(usage, "processes") > 0)
+        field("processes", "%.0f", json_number(usage, "processes"));
+    field("storage i/o", "%s read, %s written", input, output);
+}
+
 void show_child(const cJSON *child)
 {
     const cJSON *spec = json_member(child, "spec");
@@ -339,6 +357,7 @@ void show_child(const cJSON *child)
     field("restart at", "%s", json_string_or(child, "restart_at", ""));
     field("containment", "%s", json_string_or(child, "containment", ""));
     words_field("limits", json_member(child, "limits_in_force"));
+    show_usage(json_member(child, "usage"));
     show_spec(spec);
 }
 

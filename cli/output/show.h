@@ -31,7 +31,7 @@ const char *name_of(const cJSON *object);
 void show_state_line(const char *name, const cJSON *child);
 /* What GET /v1/names/{name} says. */
 void show_place(const cJSON *place);
-/* All of a child. */
+/* All of a child, with the "usage" that usage_add_to_children may have added. */
 void show_child(const cJSON *child);
 /* "web: revision 3, 2 of 2 replicas are ready", with advice if it is stopped. */
 void show_service_line(const cJSON *service);

@@ -67,6 +67,8 @@ route_handler events_get, children_events;
 /* agents.c */
 route_handler agents_register, agents_lease, agents_assignments, agents_report;
 route_interest agents_assignments_interest;
+/* usage.c */
+route_handler usage_get;
 /* logs.c */
 route_handler logs_get;
 /* health.c, metrics.c, dashboard.c */

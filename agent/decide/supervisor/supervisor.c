@@ -232,6 +232,7 @@ void supervisor_each(const struct supervisor *supervisor,
             .conflict = child->conflict && !disowned,
             .next_epoch = child->next != NULL ? child->next->epoch : 0,
             .status = disowned ? NULL : child->status,
+            .spec = child->assignment != NULL ? child->assignment->spec : NULL,
         };
         visit(&view, data);
     }

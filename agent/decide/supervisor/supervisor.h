@@ -161,6 +161,7 @@ struct supervisor_child_view {
     bool conflict;       /* another has its place: its state is requested before it is killed */
     uint64_t next_epoch; /* while disowned: of what takes its place; 0: nothing does */
     const Brood__ChildStatus *status;
+    const Brood__ChildSpec *spec; /* of its assignment; NULL if it has none */
 };
 void supervisor_each(const struct supervisor *supervisor,
                      void (*visit)(const struct supervisor_child_view *view, void *data),

@@ -1,0 +1,31 @@
+/* kernel_text.h — parses the files of /proc and of cgroups that report resource usage. Every `text`
+ * is zero-terminated, and may have been cut short. Pure; any thread. */
+#ifndef BROOD_AGENT_DECIDE_FORMATS_KERNEL_TEXT_H
+#define BROOD_AGENT_DECIDE_FORMATS_KERNEL_TEXT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The number on the line that begins with `key`, as in "usage_usec 12" or "RssAnon:  12 kB"; the
+ * colon belongs to the key. Kilobytes are converted to bytes. False, with `*value` unchanged, if
+ * there is no such complete line. */
+bool kernel_text_value(const char *text, const char *key, uint64_t *value);
+
+/* Times are in clock ticks (_SC_CLK_TCK). */
+struct process_stat {
+    int32_t pid, parent, session;
+    bool is_zombie;
+    uint64_t own_ticks;    /* user and system time of all its threads */
+    uint64_t reaped_ticks; /* of the descendants that have ended and were waited for */
+};
+/* Parses /proc/PID/stat. False if it is malformed. */
+bool kernel_text_process_stat(const char *text, struct process_stat *stat);
+
+/* From /proc/stat: the clock ticks in which a processor of the machine was working. That leaves out
+ * the time that was idle, spent waiting for I/O, or taken by a hypervisor. */
+bool kernel_text_busy_ticks(const char *text, uint64_t *ticks);
+
+/* From /proc/PID/cgroup: the path in the v1 hierarchy of `controller`, for g_free; or NULL. */
+char *kernel_text_cgroup1_path(const char *text, const char *controller);
+
+#endif

@@ -1,0 +1,12 @@
+/* usage_metrics.h — resource usage in Prometheus' text format. Pure. */
+#ifndef BROOD_AGENT_DECIDE_USAGE_USAGE_METRICS_H
+#define BROOD_AGENT_DECIDE_USAGE_USAGE_METRICS_H
+
+#include "agent/decide/usage/usage_table.h"
+
+/* The metrics of the node and of `children` (struct usage_child), for g_free. A value that is not
+ * known has no line. */
+char *usage_metrics_format(const struct usage_table *table, const GArray *children,
+                           uint64_t now_ms);
+
+#endif

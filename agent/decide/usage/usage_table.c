@@ -1,0 +1,220 @@
+#include "agent/decide/usage/usage_table.h"
+#include "base/message.h"
+#include <string.h>
+
+#define POINT_UNKNOWN UINT32_MAX
+
+/* Sets an optional field to `value` / `divisor`, unless the value is unknown. */
+#define SET_IF_KNOWN(message, field, value, divisor)                                               \
+    do {                                                                                           \
+        if ((value) != USAGE_UNKNOWN)                                                              \
+            MESSAGE_SET(message, field, (__typeof__((message)->field))((value) / (divisor)));      \
+    } while (0)
+
+/* Small, because every child has USAGE_HISTORY_POINTS of them. */
+struct point {
+    uint32_t cpu_millis, memory_kib;
+};
+
+struct series {
+    struct usage_sample latest;
+    uint64_t first_round, last_round;
+    struct point points[USAGE_HISTORY_POINTS]; /* indexed by the round, modulo their number */
+};
+
+struct usage_table {
+    uint64_t rounds;
+    uint64_t at[USAGE_HISTORY_POINTS]; /* indexed as the points are */
+    struct series node;
+    GHashTable *children; /* name, borrowed from the value → struct series */
+};
+
+bool usage_subject_is_same_start(const struct usage_subject *first,
+                                 const struct usage_subject *second)
+{
+    return first->epoch == second->epoch && first->incarnation == second->incarnation &&
+           first->pid == second->pid;
+}
+
+struct usage_sample usage_sample_unknown(const struct usage_subject *subject, uint64_t now_ms)
+{
+    struct usage_sample sample = {.subject = *subject, .taken_ms = now_ms};
+    for (size_t i = 0; i < USAGE_VALUES; i++)
+        sample.values[i] = USAGE_UNKNOWN;
+    return sample;
+}
+
+struct usage_table *usage_table_new(void)
+{
+    struct usage_table *table = g_new0(struct usage_table, 1);
+    table->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
+    return table;
+}
+
+void usage_table_free(struct usage_table *table)
+{
+    g_hash_table_unref(table->children);
+    g_free(table);
+}
+
+/* ---------------------------------------------------------------- adding samples */
+
+static uint32_t cpu_millis_between(const struct usage_sample *before,
+                                   const struct usage_sample *after)
+{
+    uint64_t from_us = before->values[USAGE_CPU_US], to_us = after->values[USAGE_CPU_US];
+    if (!usage_subject_is_same_start(&before->subject, &after->subject) || to_us == USAGE_UNKNOWN ||
+        from_us > to_us || before->taken_ms >= after->taken_ms)
+        return POINT_UNKNOWN;
+    uint64_t elapsed_ms = after->taken_ms - before->taken_ms;
+    return (uint32_t)MIN((to_us - from_us + elapsed_ms / 2) / elapsed_ms, POINT_UNKNOWN);
+}
+
+static void add_sample(struct series *series, uint64_t round, const struct usage_sample *sample)
+{
+    bool is_first = round == series->first_round;
+    series->points[round % USAGE_HISTORY_POINTS] = (struct point){
+        .cpu_millis = is_first ? POINT_UNKNOWN : cpu_millis_between(&series->latest, sample),
+        .memory_kib = (uint32_t)MIN(sample->values[USAGE_MEMORY_BYTES] / 1024, POINT_UNKNOWN),
+    };
+    series->latest = *sample;
+    series->last_round = round;
+}
+
+static gboolean has_missed_round(void *name, void *series, void *round)
+{
+    (void)name;
+    return ((struct series *)series)->last_round != *(uint64_t *)round;
+}
+
+void usage_table_add(struct usage_table *table, uint64_t at, const struct usage_sample *node,
+                     const GArray *children)
+{
+    uint64_t round = table->rounds++;
+    table->at[round % USAGE_HISTORY_POINTS] = at;
+    add_sample(&table->node, round, node);
+    for (guint i = 0; i < children->len; i++) {
+        const struct usage_sample *sample = &g_array_index(children, struct usage_sample, i);
+        struct series *series = g_hash_table_lookup(table->children, sample->subject.name);
+        if (series == NULL) {
+            series = g_new0(struct series, 1);
+            series->latest = *sample;
+            series->first_round = round;
+            g_hash_table_insert(table->children, series->latest.subject.name, series);
+        }
+        add_sample(series, round, sample);
+    }
+    g_hash_table_foreach_remove(table->children, has_missed_round, &round);
+}
+
+/* ---------------------------------------------------------------- reporting */
+
+static const struct series *find_series(const struct usage_table *table,
+                                        const struct usage_subject *subject)
+{
+    if (table->rounds == 0) return NULL;
+    return subject == NULL ? &table->node : g_hash_table_lookup(table->children, subject->name);
+}
+
+const struct usage_sample *usage_table_latest(const struct usage_table *table,
+                                              const struct usage_subject *subject, uint64_t now_ms)
+{
+    const struct series *series = find_series(table, subject);
+    if (series == NULL || now_ms > series->latest.taken_ms + USAGE_AGE_MAX_MS) return NULL;
+    if (subject == NULL) return &series->latest;
+    bool is_current =
+        subject->pid != 0 && usage_subject_is_same_start(subject, &series->latest.subject);
+    return is_current ? &series->latest : NULL;
+}
+
+static Brood__UsagePoint point_of_round(const struct usage_table *table,
+                                        const struct series *series, uint64_t round)
+{
+    struct point stored = series->points[round % USAGE_HISTORY_POINTS];
+    Brood__UsagePoint point = BROOD__USAGE_POINT__INIT;
+    point.at = table->at[round % USAGE_HISTORY_POINTS];
+    if (stored.cpu_millis != POINT_UNKNOWN) MESSAGE_SET(&point, cpu_millis, stored.cpu_millis);
+    if (stored.memory_kib != POINT_UNKNOWN)
+        MESSAGE_SET(&point, memory_bytes, (uint64_t)stored.memory_kib * 1024);
+    return point;
+}
+
+static Brood__UsagePoint **report_history(const struct usage_table *table,
+                                          const struct series *series, size_t *count)
+{
+    if (series == NULL) return NULL;
+    *count = (size_t)MIN(table->rounds - series->first_round, USAGE_HISTORY_POINTS);
+    Brood__UsagePoint **points = g_new(Brood__UsagePoint *, *count);
+    for (size_t i = 0; i < *count; i++) {
+        Brood__UsagePoint point = point_of_round(table, series, table->rounds - *count + i);
+        points[i] = g_memdup2(&point, sizeof point);
+    }
+    return points;
+}
+
+static Brood__NodeUsage *report_node(const struct usage_table *table, const char *name,
+                                     uint64_t now_ms)
+{
+    Brood__NodeUsage *usage = message_new(&brood__node_usage__descriptor);
+    const struct usage_sample *sample = usage_table_latest(table, NULL, now_ms);
+    usage->name = g_strdup(name);
+    if (sample == NULL) return usage;
+    Brood__UsagePoint point = point_of_round(table, &table->node, table->rounds - 1);
+    MESSAGE_SET(usage, at, point.at);
+    if (point.has_cpu_millis) MESSAGE_SET(usage, cpu_millis, point.cpu_millis);
+    if (sample->values[USAGE_PROCESSORS] != USAGE_UNKNOWN)
+        MESSAGE_SET(usage, cpu_capacity_millis, (uint32_t)sample->values[USAGE_PROCESSORS] * 1000);
+    SET_IF_KNOWN(usage, memory_bytes, sample->values[USAGE_MEMORY_BYTES], 1);
+    SET_IF_KNOWN(usage, memory_capacity_bytes, sample->values[USAGE_MEMORY_CAPACITY_BYTES], 1);
+    return usage;
+}
+
+static Brood__ChildUsage *report_child(const struct usage_table *table, const char *node,
+                                       const struct usage_child *child, uint64_t now_ms)
+{
+    Brood__ChildUsage *usage = message_new(&brood__child_usage__descriptor);
+    const struct usage_sample *sample = usage_table_latest(table, &child->subject, now_ms);
+    const Brood__Limits *limits = child->spec->limits;
+    usage->name = g_strdup(child->subject.name);
+    usage->node = g_strdup(node);
+    if (limits != NULL && limits->has_cpu_millis)
+        MESSAGE_SET(usage, cpu_limit_millis, limits->cpu_millis);
+    if (limits != NULL && limits->has_memory_bytes)
+        MESSAGE_SET(usage, memory_limit_bytes, limits->memory_bytes);
+    if (sample == NULL) return usage;
+    Brood__UsagePoint point =
+        point_of_round(table, find_series(table, &child->subject), table->rounds - 1);
+    MESSAGE_SET(usage, source,
+                sample->from_cgroup ? BROOD__CHILD_USAGE__SOURCE__CGROUP
+                                    : BROOD__CHILD_USAGE__SOURCE__PROC);
+    MESSAGE_SET(usage, at, point.at);
+    if (point.has_cpu_millis) MESSAGE_SET(usage, cpu_millis, point.cpu_millis);
+    SET_IF_KNOWN(usage, memory_bytes, sample->values[USAGE_MEMORY_BYTES], 1);
+    SET_IF_KNOWN(usage, processes, sample->values[USAGE_PROCESSES], 1);
+    SET_IF_KNOWN(usage, cpu_ms, sample->values[USAGE_CPU_US], 1000);
+    SET_IF_KNOWN(usage, read_bytes, sample->values[USAGE_READ_BYTES], 1);
+    SET_IF_KNOWN(usage, written_bytes, sample->values[USAGE_WRITTEN_BYTES], 1);
+    SET_IF_KNOWN(usage, throttled_ms, sample->values[USAGE_THROTTLED_US], 1000);
+    return usage;
+}
+
+Brood__Usage *usage_table_report(const struct usage_table *table, const char *node,
+                                 const GArray *children, bool with_history, uint64_t now_ms)
+{
+    Brood__Usage *report = message_new(&brood__usage__descriptor);
+    Brood__NodeUsage *own = report_node(table, node, now_ms);
+    if (with_history)
+        own->history = report_history(table, find_series(table, NULL), &own->n_history);
+    report->n_nodes = 1;
+    report->nodes = g_memdup2(&own, sizeof own);
+    report->n_children = children->len;
+    report->children = g_new(Brood__ChildUsage *, children->len);
+    for (guint i = 0; i < children->len; i++) {
+        const struct usage_child *child = &g_array_index(children, struct usage_child, i);
+        Brood__ChildUsage *usage = report->children[i] = report_child(table, node, child, now_ms);
+        if (with_history)
+            usage->history =
+                report_history(table, find_series(table, &child->subject), &usage->n_history);
+    }
+    return report;
+}

@@ -1,0 +1,332 @@
+#include "agent/usage/sampler.h"
+#include "agent/decide/usage/process_sums.h"
+#include "agent/process_owner.h"
+#include "base/clock.h"
+#include "warden/kernel/kernel_files.h"
+#include "warden/kernel/own_cgroup.h"
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define TEXT_SIZE 8192
+
+/* What is remembered of one start of a child. */
+struct meter {
+    struct usage_subject subject;
+    struct process_counter cpu_ticks, read_bytes, written_bytes;
+    struct memory_sharing sharing;
+    char *cpu_stat1; /* the path of cpu.stat in cgroup v1, once it has been found */
+};
+
+struct sampler {
+    GHashTable *meters; /* name, borrowed from the value → struct meter */
+};
+
+static void free_meter(void *data)
+{
+    struct meter *meter = data;
+    process_counter_clear(&meter->cpu_ticks);
+    process_counter_clear(&meter->read_bytes);
+    process_counter_clear(&meter->written_bytes);
+    g_free(meter->cpu_stat1);
+    g_free(meter);
+}
+
+static GHashTable *new_meters(void)
+{
+    return g_hash_table_new_full(g_str_hash, g_str_equal, NULL, free_meter);
+}
+
+struct sampler *sampler_new(void)
+{
+    struct sampler *sampler = g_new0(struct sampler, 1);
+    sampler->meters = new_meters();
+    return sampler;
+}
+
+void sampler_free(struct sampler *sampler)
+{
+    g_hash_table_unref(sampler->meters);
+    g_free(sampler);
+}
+
+static bool read_file(const char *directory, const char *name, char text[static TEXT_SIZE])
+{
+    g_autofree char *path = g_strconcat(directory, "/", name, NULL);
+    return kernel_file_read(AT_FDCWD, path, text, TEXT_SIZE);
+}
+
+static bool read_process_file(pid_t pid, const char *name, char text[static TEXT_SIZE])
+{
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
+    return kernel_file_read(AT_FDCWD, path, text, TEXT_SIZE);
+}
+
+static bool parse_sum(const char *text, const char *first_key, const char *second_key,
+                      uint64_t *sum)
+{
+    uint64_t first, second;
+    if (!kernel_text_value(text, first_key, &first) ||
+        !kernel_text_value(text, second_key, &second))
+        return false;
+    *sum = first + second;
+    return true;
+}
+
+static uint64_t ticks_to_us(uint64_t ticks)
+{
+    return ticks * (1000000 / (uint64_t)sysconf(_SC_CLK_TCK));
+}
+
+struct usage_sample sampler_read_node(void)
+{
+    struct usage_sample sample = usage_sample_unknown(&(struct usage_subject){0}, clock_boot_ms());
+    char text[TEXT_SIZE];
+    uint64_t ticks, total, available;
+    if (read_file("/proc", "stat", text) && kernel_text_busy_ticks(text, &ticks))
+        sample.values[USAGE_CPU_US] = ticks_to_us(ticks);
+    long processors = sysconf(_SC_NPROCESSORS_ONLN);
+    if (processors > 0) sample.values[USAGE_PROCESSORS] = (uint64_t)processors;
+    if (read_file("/proc", "meminfo", text) && kernel_text_value(text, "MemTotal:", &total) &&
+        kernel_text_value(text, "MemAvailable:", &available)) {
+        sample.values[USAGE_MEMORY_CAPACITY_BYTES] = total;
+        sample.values[USAGE_MEMORY_BYTES] = total - MIN(available, total);
+    }
+    return sample;
+}
+
+/* ---------------------------------------------------------------- sums over processes */
+
+/* Anonymous and shared memory: like the figure of a cgroup, it leaves out the file cache. */
+static bool read_resident(pid_t pid, uint64_t *bytes)
+{
+    char text[TEXT_SIZE];
+    return read_process_file(pid, "status", text) &&
+           parse_sum(text, "RssAnon:", "RssShmem:", bytes);
+}
+
+/* Before Linux 5.3, or without the permission to trace the process, it is the resident size. */
+static bool read_proportional(pid_t pid, uint64_t *bytes)
+{
+    char text[TEXT_SIZE];
+    return (read_process_file(pid, "smaps_rollup", text) &&
+            parse_sum(text, "Pss_Anon:", "Pss_Shmem:", bytes)) ||
+           read_resident(pid, bytes);
+}
+
+/* USAGE_UNKNOWN if no process could be read. */
+static uint64_t sum_memory(const GArray *pids, bool (*read_one)(pid_t pid, uint64_t *bytes))
+{
+    uint64_t sum = 0, bytes;
+    bool is_known = false;
+    for (guint i = 0; i < pids->len; i++) {
+        if (!read_one(g_array_index(pids, pid_t, i), &bytes)) continue;
+        sum += bytes;
+        is_known = true;
+    }
+    return is_known ? sum : USAGE_UNKNOWN;
+}
+
+static uint64_t read_process_memory(struct meter *meter, const GArray *pids, uint64_t now_ms)
+{
+    uint64_t resident = sum_memory(pids, read_resident);
+    if (pids->len < 2 || resident == USAGE_UNKNOWN) return resident;
+    if (memory_sharing_is_outdated(&meter->sharing, pids->len, resident, now_ms)) {
+        uint64_t proportional = sum_memory(pids, read_proportional);
+        if (proportional == USAGE_UNKNOWN) return USAGE_UNKNOWN;
+        meter->sharing = (struct memory_sharing){.measured_ms = now_ms,
+                                                 .processes = pids->len,
+                                                 .resident_bytes = resident,
+                                                 .proportional_bytes = proportional};
+    }
+    return memory_sharing_apply(&meter->sharing, resident);
+}
+
+static GArray *new_counts(void)
+{
+    return g_array_new(FALSE, FALSE, sizeof(struct process_count));
+}
+
+/* Not from io.stat: that needs the io controller, which would also change how I/O is scheduled, and
+ * it counts a request once for each layer of a stacked device. */
+static void read_io(struct meter *meter, const GArray *pids, struct usage_sample *sample)
+{
+    g_autoptr(GArray) reads = new_counts(), writes = new_counts();
+    char text[TEXT_SIZE];
+    for (guint i = 0; i < pids->len; i++) {
+        pid_t pid = g_array_index(pids, pid_t, i);
+        struct process_count input = {.pid = pid}, output = {.pid = pid};
+        if (!read_process_file(pid, "io", text) ||
+            !kernel_text_value(text, "read_bytes:", &input.reaped) ||
+            !kernel_text_value(text, "write_bytes:", &output.reaped))
+            continue;
+        g_array_append_val(reads, input);
+        g_array_append_val(writes, output);
+    }
+    if (reads->len == 0) return;
+    sample->values[USAGE_READ_BYTES] =
+        process_counter_update(&meter->read_bytes, g_steal_pointer(&reads));
+    sample->values[USAGE_WRITTEN_BYTES] =
+        process_counter_update(&meter->written_bytes, g_steal_pointer(&writes));
+}
+
+/* ---------------------------------------------------------------- with a cgroup */
+
+/* Returns the pids of the child's processes, for g_array_unref. */
+static GArray *read_cgroup(const struct sampler_target *target, struct usage_sample *sample)
+{
+    const struct usage_subject *subject = &target->subject;
+    struct process_owner owner = {.cgroup = target->cgroup,
+                                  .prefix = target->prefix,
+                                  .name = subject->name,
+                                  .epoch = subject->epoch,
+                                  .incarnation = subject->incarnation,
+                                  .pid = subject->pid};
+    g_autofree char *directory = process_owner_cgroup(&owner);
+    char text[TEXT_SIZE];
+    uint64_t cache;
+    sample->from_cgroup = true;
+    /* Every cgroup v2 has this file, but only the cpu controller adds the throttled time. */
+    if (read_file(directory, "cpu.stat", text)) {
+        kernel_text_value(text, "usage_usec", &sample->values[USAGE_CPU_US]);
+        if (target->has_cpu_limit)
+            kernel_text_value(text, "throttled_usec", &sample->values[USAGE_THROTTLED_US]);
+    }
+    if (read_file(directory, "memory.stat", text) &&
+        parse_sum(text, "active_file", "inactive_file", &cache) &&
+        read_file(directory, "memory.current", text)) {
+        uint64_t current = g_ascii_strtoull(text, NULL, 10);
+        sample->values[USAGE_MEMORY_BYTES] = current - MIN(cache, current);
+    }
+    GArray *pids = process_owner_pids(&owner);
+    if (sample->values[USAGE_CPU_US] != USAGE_UNKNOWN) sample->values[USAGE_PROCESSES] = pids->len;
+    return pids;
+}
+
+/* The warden makes the child's cgroup in a directory brood.<id> below its own, which is ours. */
+static char *find_cpu_stat1(pid_t pid)
+{
+    char text[TEXT_SIZE], own[PATH_MAX];
+    if (!read_process_file(pid, "cgroup", text) || own_cgroup_find("cpu", own) == 0) return NULL;
+    g_autofree char *path = kernel_text_cgroup1_path(text, "cpu");
+    const char *last = path != NULL ? strrchr(path, '/') : NULL;
+    const char *below = last != NULL ? g_strrstr_len(path, last - path, "/") : NULL;
+    bool is_childs = below != NULL && g_str_has_prefix(below, "/brood.");
+    return is_childs ? g_strconcat(own, below, "/cpu.stat", NULL) : NULL;
+}
+
+static void read_throttling1(struct meter *meter, struct usage_sample *sample)
+{
+    char text[TEXT_SIZE];
+    uint64_t throttled_ns;
+    if (meter->cpu_stat1 == NULL) meter->cpu_stat1 = find_cpu_stat1(meter->subject.pid);
+    if (meter->cpu_stat1 != NULL &&
+        kernel_file_read(AT_FDCWD, meter->cpu_stat1, text, sizeof text) &&
+        kernel_text_value(text, "throttled_time", &throttled_ns))
+        sample->values[USAGE_THROTTLED_US] = throttled_ns / 1000;
+}
+
+/* ---------------------------------------------------------------- without a cgroup */
+
+static GArray *read_all_processes(void)
+{
+    GArray *processes = g_array_new(FALSE, FALSE, sizeof(struct process_stat));
+    g_autoptr(GDir) directory = g_dir_open("/proc", 0, NULL);
+    char text[TEXT_SIZE];
+    const char *name;
+    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
+        struct process_stat stat;
+        if (g_ascii_isdigit(name[0]) && read_process_file(atoi(name), "stat", text) &&
+            kernel_text_process_stat(text, &stat))
+            g_array_append_val(processes, stat);
+    }
+    return processes;
+}
+
+/* The pid of each target without a cgroup → GArray of its struct process_stat. /proc is read once
+ * for all of them. */
+static GHashTable *find_members(const GArray *targets)
+{
+    GHashTable *members = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_array_unref);
+    for (guint i = 0; i < targets->len; i++) {
+        const struct sampler_target *target = &g_array_index(targets, struct sampler_target, i);
+        if (target->cgroup == NULL && target->subject.pid != 0)
+            g_hash_table_insert(members, GINT_TO_POINTER(target->subject.pid),
+                                g_array_new(FALSE, FALSE, sizeof(struct process_stat)));
+    }
+    if (g_hash_table_size(members) > 0) {
+        g_autoptr(GArray) processes = read_all_processes();
+        process_sums_assign(processes, members);
+    }
+    return members;
+}
+
+/* Returns the pids of the child's processes, for g_array_unref. */
+static GArray *sum_members(struct meter *meter, const GArray *members, struct usage_sample *sample)
+{
+    GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
+    if (members->len == 0) return pids;
+    GArray *counts = new_counts();
+    for (guint i = 0; i < members->len; i++) {
+        const struct process_stat *stat = &g_array_index(members, struct process_stat, i);
+        struct process_count count = {stat->pid, stat->own_ticks, stat->reaped_ticks};
+        g_array_append_val(counts, count);
+        if (!stat->is_zombie) g_array_append_val(pids, count.pid);
+    }
+    sample->values[USAGE_CPU_US] = ticks_to_us(process_counter_update(&meter->cpu_ticks, counts));
+    sample->values[USAGE_PROCESSES] = pids->len;
+    return pids;
+}
+
+/* ---------------------------------------------------------------- all children */
+
+/* `members` are the processes of a child without a cgroup, as they were at `scanned_ms`. */
+static struct usage_sample read_child(struct meter *meter, const struct sampler_target *target,
+                                      const GArray *members, uint64_t scanned_ms)
+{
+    struct usage_sample sample =
+        usage_sample_unknown(&target->subject, members != NULL ? scanned_ms : clock_boot_ms());
+    if (target->subject.pid == 0) return sample;
+    g_autoptr(GArray) pids =
+        members != NULL ? sum_members(meter, members, &sample) : read_cgroup(target, &sample);
+    if (sample.values[USAGE_MEMORY_BYTES] == USAGE_UNKNOWN)
+        sample.values[USAGE_MEMORY_BYTES] = read_process_memory(meter, pids, sample.taken_ms);
+    read_io(meter, pids, &sample);
+    if (target->is_cpu_cgroup1) read_throttling1(meter, &sample);
+    return sample;
+}
+
+/* Removes the meter of this start from `meters`, or makes a new one. */
+static struct meter *take_meter(GHashTable *meters, const struct usage_subject *subject)
+{
+    struct meter *meter = g_hash_table_lookup(meters, subject->name);
+    if (meter != NULL && usage_subject_is_same_start(&meter->subject, subject)) {
+        g_hash_table_steal(meters, subject->name);
+        return meter;
+    }
+    meter = g_new0(struct meter, 1);
+    meter->subject = *subject;
+    return meter;
+}
+
+GArray *sampler_read_children(struct sampler *sampler, const GArray *targets)
+{
+    GArray *samples = g_array_sized_new(FALSE, FALSE, sizeof(struct usage_sample), targets->len);
+    g_autoptr(GHashTable) previous = sampler->meters;
+    g_autoptr(GHashTable) members = find_members(targets);
+    uint64_t scanned_ms = clock_boot_ms();
+    sampler->meters = new_meters();
+    for (guint i = 0; i < targets->len; i++) {
+        const struct sampler_target *target = &g_array_index(targets, struct sampler_target, i);
+        struct meter *meter = take_meter(previous, &target->subject);
+        g_hash_table_insert(sampler->meters, meter->subject.name, meter);
+        struct usage_sample sample = read_child(
+            meter, target, g_hash_table_lookup(members, GINT_TO_POINTER(target->subject.pid)),
+            scanned_ms);
+        g_array_append_val(samples, sample);
+    }
+    return samples;
+}

@@ -1,0 +1,121 @@
+/* top: the resource usage of nodes and children. */
+#include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/output/usage_text.h"
+#include <stdio.h>
+#include <string.h>
+
+static struct {
+    char *node, *service, *sort;
+    int64_t timeout_ms;
+} options;
+
+static const struct cli_option top_options[] = {
+    {"node", 'n', OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
+    {"service", 0, OPTION_TEXT(&options.service, "NAME"), "Filter by service"},
+    {"sort", 0, OPTION_TEXT(&options.sort, "KEY"), "Sort by cpu (the default), memory or name"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
+     "Maximum time to wait for agents (default: " G_STRINGIFY(USAGE_TIMEOUT_MS) "ms)"},
+    {0},
+};
+
+/* Children are sorted by these fields, largest first, and then by name. */
+struct order {
+    const char *name;
+    const char *fields[3]; /* ends with NULL */
+};
+
+static const struct order orders[] = {
+    {"cpu", {"cpu_millis", "memory_bytes"}},
+    {"memory", {"memory_bytes", "cpu_millis"}},
+    {"name", {NULL}},
+};
+
+static const struct column node_columns[] = {
+    {"NODE", "name", cell_text},
+    {"CPU", "cpu_millis", cell_cpu},
+    {"CPU-CAPACITY", "cpu_capacity_millis", cell_cpu},
+    {"MEMORY", "memory_bytes", cell_bytes},
+    {"MEMORY-CAPACITY", "memory_capacity_bytes", cell_bytes},
+    {"ERROR", "error", cell_text},
+    {0},
+};
+
+static const struct column child_columns[] = {
+    {"NAME", "name", cell_text},
+    {"NODE", "node", cell_text},
+    {"CPU", "cpu_millis", cell_cpu},
+    {"LIMIT", "cpu_limit_millis", cell_cpu},
+    {"MEMORY", "memory_bytes", cell_bytes},
+    {"LIMIT", "memory_limit_bytes", cell_bytes},
+    {"PROCESSES", "processes", cell_positive},
+    {"READ", "read_bytes", cell_bytes},
+    {"WRITTEN", "written_bytes", cell_bytes},
+    {"THROTTLED", "throttled_ms", cell_time},
+    {0},
+};
+
+static int compare_children(const void *first, const void *second, void *data)
+{
+    const cJSON *left = *(const cJSON *const *)first, *right = *(const cJSON *const *)second;
+    const struct order *order = data;
+    for (const char *const *field = order->fields; *field != NULL; field++) {
+        double difference = json_number(right, *field) - json_number(left, *field);
+        if (difference > 0) return 1;
+        if (difference < 0) return -1;
+    }
+    return g_strcmp0(json_string(left, "name"), json_string(right, "name"));
+}
+
+static void sort_children(cJSON *children, const struct order *order)
+{
+    g_autoptr(GPtrArray) sorted = g_ptr_array_new();
+    for (cJSON *child; (child = cJSON_DetachItemFromArray(children, 0)) != NULL;)
+        g_ptr_array_add(sorted, child);
+    g_ptr_array_sort_with_data(sorted, compare_children, (void *)order);
+    for (guint i = 0; i < sorted->len; i++)
+        cJSON_AddItemToArray(children, sorted->pdata[i]);
+}
+
+static const struct order *find_order(const char *name)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(orders); i++)
+        if (strcmp(orders[i].name, name) == 0) return &orders[i];
+    return NULL;
+}
+
+static int run_top(const struct invocation *call)
+{
+    const struct order *order = find_order(options.sort != NULL ? options.sort : "cpu");
+    if (order == NULL) return command_fail(EXIT_USAGE, "--sort must be cpu, memory or name");
+    struct usage_query query = {
+        .node = options.node, .service = options.service, .timeout_ms = options.timeout_ms};
+    g_auto(api_response) response = {0};
+    if (!usage_get_report(call->api, &query, &response)) return api_fail(&response);
+    cJSON *children = json_member(response.json, "children"), *child = NULL;
+    sort_children(children, order);
+    switch (global_options.output) {
+    case OUTPUT_JSON: show_json(response.json); break;
+    case OUTPUT_NAME: cJSON_ArrayForEach(child, children) puts(name_of(child)); break;
+    case OUTPUT_TABLE:
+    case OUTPUT_WIDE:
+        show_table(columns_table(node_columns, json_member(response.json, "nodes")));
+        putchar('\n');
+        show_table(columns_table(child_columns, children));
+        break;
+    }
+    return EXIT_DONE;
+}
+
+const struct command top_command = {
+    .name = "top",
+    .summary = "Show the CPU and memory usage of nodes and children",
+    .usage = "[OPTION...]",
+    .description =
+        "Shows the resource usage of each node and child, the busiest child first. A CPU usage\n"
+        "of 100% is one processor. READ, WRITTEN and THROTTLED count from the child's last\n"
+        "start. Agents take a sample every 5 seconds, so a new child has no values at first.\n"
+        "A node that does not respond in time is listed with an error, without its children.",
+    .options = {top_options},
+    .run = run_top,
+};

@@ -1,0 +1,264 @@
+/* usage.c — the resource usage of nodes and children. The servers store none of it: each request
+ * asks the agents concerned, concurrently, and returns what has arrived by its deadline. */
+
+#include "base/message.h"
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "model/json/json.h"
+#include "model/spec/spec.h"
+#include "raft_fsm/access.h"
+
+#include <string.h>
+
+#define TIMEOUT_DEFAULT_MS 500
+#define TIMEOUT_MAX_MS 10000
+/* Together these bound the connections that a thread opens to agents. */
+#define CALLS_MAX 128  /* in progress for one request */
+#define SURVEYS_MAX 32 /* requests in progress in one thread */
+#define RESPONSE_BYTES_MAX ((size_t)32 << 20)
+
+struct surveyed_node {
+    struct survey *survey;
+    struct node_record *record;
+    struct client_call *call;
+    Brood__Usage *usage; /* its agent's response */
+    char *error;         /* why there is none */
+};
+
+struct survey {
+    struct request *request;
+    const char *node, *name, *service; /* the filters; each may be NULL */
+    bool with_history;
+    uint64_t deadline_ms;
+    GPtrArray *nodes; /* struct surveyed_node, sorted by name */
+    guint next;       /* the first that has not been asked */
+    unsigned calls;
+};
+
+static void free_node(void *data)
+{
+    struct surveyed_node *node = data;
+    node_unref(node->record);
+    message_free(node->usage);
+    g_free(node->error);
+    g_free(node);
+}
+
+static void free_survey(void *data)
+{
+    struct survey *survey = data;
+    survey->request->thread->usage_surveys--;
+    g_ptr_array_unref(survey->nodes);
+    g_free(survey);
+}
+
+static void cancel(struct request *request)
+{
+    const struct survey *survey = request->data;
+    for (guint i = 0; i < survey->next; i++) {
+        struct surveyed_node *node = survey->nodes->pdata[i];
+        if (node->call != NULL) client_cancel(g_steal_pointer(&node->call));
+    }
+}
+
+/* ------------------------------------------------------------------ choosing nodes and children */
+
+static bool is_wanted(const struct survey *survey, const struct child_record *child)
+{
+    return child != NULL && child->node != NULL &&
+           (survey->name == NULL || strcmp(child->name, survey->name) == 0) &&
+           (survey->service == NULL || g_strcmp0(child->spec->service, survey->service) == 0) &&
+           access_child(survey->request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
+}
+
+struct selection {
+    struct survey *survey;
+    GHashTable *hosts; /* names of the nodes that have a wanted child; NULL: every node is wanted */
+};
+
+static bool add_host(const struct child_record *child, void *data)
+{
+    const struct selection *selection = data;
+    if (is_wanted(selection->survey, child))
+        g_hash_table_add(selection->hosts, (char *)child->node);
+    return true;
+}
+
+static bool add_node(const struct node_record *record, void *data)
+{
+    const struct selection *selection = data;
+    struct survey *survey = selection->survey;
+    if ((survey->node != NULL && strcmp(record->name, survey->node) != 0) ||
+        (selection->hosts != NULL && !g_hash_table_contains(selection->hosts, record->name)))
+        return true;
+    struct surveyed_node node = {.survey = survey, .record = node_ref(record)};
+    g_ptr_array_add(survey->nodes, g_memdup2(&node, sizeof node));
+    return true;
+}
+
+static void select_nodes(struct survey *survey, const struct state *state)
+{
+    g_autoptr(GHashTable) hosts = g_hash_table_new(g_str_hash, g_str_equal);
+    bool by_children = survey->name != NULL || survey->service != NULL;
+    struct selection selection = {survey, by_children ? hosts : NULL};
+    if (survey->name != NULL) add_host(state_child(state, survey->name), &selection);
+    else if (survey->service != NULL)
+        state_each_member_or_replica(state, survey->service, NULL, add_host, &selection);
+    state_each_node(state, NULL, add_node, &selection);
+}
+
+/* ------------------------------------------------------------------ the response */
+
+/* An agent is believed only about the children that are assigned to its node. */
+static void add_children(const struct surveyed_node *node, const struct state *state,
+                         GPtrArray *children)
+{
+    for (size_t i = 0; node->usage != NULL && i < node->usage->n_children; i++) {
+        Brood__ChildUsage *usage = node->usage->children[i];
+        const struct child_record *child = state_child(state, usage->name);
+        if (is_wanted(node->survey, child) && strcmp(child->node, node->record->name) == 0 &&
+            strcmp(usage->node, child->node) == 0)
+            g_ptr_array_add(children, usage);
+    }
+}
+
+static void respond(struct survey *survey)
+{
+    struct request *request = survey->request;
+    size_t count = survey->nodes->len;
+    g_autofree Brood__NodeUsage *failed = g_new(Brood__NodeUsage, count);
+    g_autofree Brood__NodeUsage **nodes = g_new(Brood__NodeUsage *, count);
+    g_autoptr(GPtrArray) children = g_ptr_array_new();
+
+    const struct state *state = request_read_lock(request);
+    for (size_t i = 0; i < count; i++) {
+        const struct surveyed_node *node = survey->nodes->pdata[i];
+        brood__node_usage__init(&failed[i]);
+        failed[i].name = node->record->name;
+        failed[i].error = node->error;
+        nodes[i] = node->usage != NULL ? node->usage->nodes[0] : &failed[i];
+        add_children(node, state, children);
+    }
+    request_read_unlock(request);
+
+    Brood__Usage response = BROOD__USAGE__INIT;
+    response.n_nodes = count;
+    response.nodes = nodes;
+    response.n_children = children->len;
+    response.children = (Brood__ChildUsage **)children->pdata;
+    request->cancel = NULL;
+    response_message(request, MHD_HTTP_OK, &response.base);
+}
+
+/* ------------------------------------------------------------------ asking the agents */
+
+/* Sets either node->usage or node->error. */
+static void take_response(struct surveyed_node *node, const struct client_response *response)
+{
+    if (response->outcome != CLIENT_RESPONDED) {
+        node->error = g_strdup_printf("its agent did not respond: %s", response->error);
+        return;
+    }
+    if (response->status != MHD_HTTP_OK) {
+        node->error = g_strdup_printf("its agent responded with status %u", response->status);
+        return;
+    }
+    message_autofree Brood__Usage *usage = (Brood__Usage *)json_decode_tolerant(
+        &brood__usage__descriptor, response->body, response->size, NULL);
+    if (usage == NULL || usage->n_nodes != 1)
+        node->error = g_strdup("the response of its agent is malformed");
+    else if (strcmp(usage->nodes[0]->name, node->record->name) != 0)
+        node->error = g_strdup("the agent of another node has responded at its address");
+    else node->usage = g_steal_pointer(&usage);
+}
+
+static void advance(struct survey *survey);
+
+static void on_response(const struct client_response *response, void *data)
+{
+    struct surveyed_node *node = data;
+    if (node->call == NULL) return; /* cancelled */
+    node->call = NULL;
+    node->survey->calls--;
+    take_response(node, response);
+    advance(node->survey);
+}
+
+/* Why the agent is not asked; NULL if it is. */
+static const char *find_obstacle(const struct surveyed_node *node, uint64_t now_ms)
+{
+    const char *address = node->record->registration->http;
+    if (node->record->state == BROOD__NODE_STATE__NODE_LEFT) return "the node has left";
+    if (node_is_gone(node->record)) return "the node is lost";
+    if (address == NULL || address[0] == '\0') return "its agent has no HTTP address";
+    return now_ms >= node->survey->deadline_ms ? "the timeout passed before its agent was asked"
+                                               : NULL;
+}
+
+static void ask(struct surveyed_node *node)
+{
+    struct survey *survey = node->survey;
+    struct http_thread *thread = survey->request->thread;
+    uint64_t now_ms = http_thread_now_ms(thread);
+    node->error = g_strdup(find_obstacle(node, now_ms));
+    if (node->error != NULL) return;
+    g_autofree char *url = g_strdup_printf(
+        "%s://%s/v1/usage?history=%d%s%s", client_scheme(thread->client),
+        node->record->registration->http, survey->with_history,
+        survey->name != NULL ? "&name=" : "", survey->name != NULL ? survey->name : "");
+    survey->calls++;
+    node->call = client_send(thread->client, &(struct client_request){
+                                                 .method = "GET",
+                                                 .url = url,
+                                                 .pinned_key = node->record->registration->http_key,
+                                                 .connect_timeout_ms = survey->deadline_ms - now_ms,
+                                                 .timeout_ms = survey->deadline_ms - now_ms,
+                                                 .body_size_max = RESPONSE_BYTES_MAX,
+                                                 .data = node,
+                                                 .done = on_response,
+                                             });
+}
+
+/* Asks further agents, and responds once none is left. */
+static void advance(struct survey *survey)
+{
+    while (survey->next < survey->nodes->len && survey->calls < CALLS_MAX)
+        ask(survey->nodes->pdata[survey->next++]);
+    if (survey->calls == 0) respond(survey);
+}
+
+/* False after responding with a problem. */
+static bool read_filter(struct request *request, const char *parameter, const char **value)
+{
+    struct fault fault;
+    *value = request_parameter(request, parameter);
+    return *value == NULL || name_check(*value, parameter, &fault) ||
+           response_fault(request, &fault);
+}
+
+void usage_get(struct request *request)
+{
+    struct survey wanted = {.request = request};
+    uint64_t timeout_ms = TIMEOUT_DEFAULT_MS;
+    if (!read_filter(request, "node", &wanted.node) ||
+        !read_filter(request, "name", &wanted.name) ||
+        !read_filter(request, "service", &wanted.service) ||
+        !request_flag(request, "history", &wanted.with_history) ||
+        !request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms))
+        return;
+    if (request->thread->usage_surveys >= SURVEYS_MAX) {
+        response_problem(request, FAULT_THROTTLED, "", "too many requests for usage are under way");
+        return;
+    }
+    struct survey *survey = g_memdup2(&wanted, sizeof wanted);
+    survey->deadline_ms = http_thread_now_ms(request->thread) + timeout_ms;
+    survey->nodes = g_ptr_array_new_with_free_func(free_node);
+    request->thread->usage_surveys++;
+    request_set_data(request, survey, free_survey);
+    select_nodes(survey, request_read_lock(request));
+    request_read_unlock(request);
+    request->waited = true;
+    request->cancel = cancel;
+    advance(survey);
+}
