@@ -2249,6 +2249,30 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/usage:
+    get:
+      operationId: getUsage
+      tags: ["nodes"]
+      summary: "Get the resource usage of nodes and children"
+      description: "The server that receives the request asks the agents, which take a sample every 5 seconds. A value that is not known is null. Children outside the token’s scope are left out. With `name` or `service`, only the nodes of those children are listed. See docs/monitoring.md."
+      parameters:
+        - {"name": "node", "in": "query", "description": "Only this node", "schema": {"type": "string", "example": "n1"}}
+        - {"name": "name", "in": "query", "description": "Only this child", "schema": {"type": "string", "example": "web"}}
+        - {"name": "service", "in": "query", "description": "Only the replicas of this service", "schema": {"type": "string", "example": "api"}}
+        - {"name": "history", "in": "query", "description": "Add the last 60 samples", "schema": {"type": "boolean"}}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the agents", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "default": 500}}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The usage, even if some agents have not responded"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Usage"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "429":
+          description: "Too many of these requests are under way"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/nodes:
     get:
       operationId: listNodes
@@ -4145,6 +4169,50 @@ components:
         failure: {"type": "string", "nullable": true, "description": "The failure class, as that of a child"}
         started_at: {"type": "string", "nullable": true, "format": "date-time", "description": "Of its first process"}
         ended_at: {"type": "string", "nullable": true, "format": "date-time"}
+    UsagePoint:
+      type: object
+      required: ["at", "cpu_millis", "memory_bytes"]
+      properties:
+        at: {"type": "string", "format": "date-time"}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "The average since the point before"}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
+    NodeUsage:
+      type: object
+      description: "Of the whole machine"
+      required: ["name", "error", "at", "cpu_millis", "cpu_capacity_millis", "memory_bytes", "memory_capacity_bytes", "history"]
+      properties:
+        name: {"type": "string"}
+        error: {"type": "string", "nullable": true, "description": "Why there is no response from its agent. Its children are then missing"}
+        at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the values were sampled"}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true}
+        cpu_capacity_millis: {"type": "integer", "format": "int64", "nullable": true}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
+        memory_capacity_bytes: {"type": "integer", "format": "int64", "nullable": true}
+        history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`"}
+    ChildUsage:
+      type: object
+      required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
+      properties:
+        name: {"type": "string"}
+        node: {"type": "string"}
+        source: {"type": "string", "nullable": true, "enum": ["cgroup", "proc", null], "description": "Where its CPU time and processes are read"}
+        at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the values were sampled"}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "Between the last two samples; 1000 is one processor"}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Without the file cache"}
+        processes: {"type": "integer", "format": "int64", "nullable": true}
+        cpu_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Since its last start, like the next three"}
+        read_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "From storage"}
+        written_bytes: {"type": "integer", "format": "int64", "nullable": true}
+        throttled_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "How long its CPU limit has held it back"}
+        cpu_limit_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.cpu_millis` of its spec"}
+        memory_limit_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.memory_bytes` of its spec"}
+        history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`"}
+    Usage:
+      type: object
+      required: ["nodes", "children"]
+      properties:
+        nodes: {"type": "array", "items": {"$ref": "#/components/schemas/NodeUsage"}, "description": "Sorted by name"}
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildUsage"}, "description": "Sorted by node, and then by name"}
     RunList:
       type: object
       required: ["items"]

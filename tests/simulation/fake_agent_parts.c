@@ -1,5 +1,5 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
- * (output, HTTP, status), and agent/warden_link.h over the simulated kernel. */
+ * (output, HTTP, status, usage), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
 #include "agent/stop_signal.h"
 #include "base/error.h"
@@ -134,6 +134,26 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     (void)name;
     (void)epoch;
     (void)incarnation;
+}
+
+struct usage *usage_open(uv_loop_t *loop, const char *node, const struct supervisor *supervisor)
+{
+    (void)loop;
+    (void)node;
+    (void)supervisor;
+    return (struct usage *)&nothing;
+}
+
+void usage_start(struct usage *usage, const char *cgroup, const char *prefix)
+{
+    (void)usage;
+    (void)cgroup;
+    (void)prefix;
+}
+
+void usage_close(struct usage *usage)
+{
+    (void)usage;
 }
 
 struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,

@@ -7,6 +7,7 @@
 Suite *suite_life(void);
 Suite *suite_restart_policy(void);
 Suite *suite_lease(void);
+Suite *suite_usage(void);
 Suite *suite_supervisor(void);
 Suite *suite_wanted(void);
 Suite *suite_handoff(void);

@@ -35,6 +35,7 @@ int main(void)
         suite_secret_mask,
         suite_session,
         suite_lease_holder,
+        suite_usage,
         suite_vouches,
         suite_witness_packet,
         suite_agent_http,

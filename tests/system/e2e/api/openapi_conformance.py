@@ -30,6 +30,7 @@ NOT_PROVOKED = {
         429,
         "many stalled transfers or messages",
     ): "pushBlob copyBlob getBlobContent getAgentBlob sendMessage callChild",
+    (429, "many requests that wait for a stalled agent"): "getUsage",
     (503, "a server in its first moments"): "getOwnServer",
 }
 

@@ -23,6 +23,7 @@ ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
     "read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
+        GET usage,
         GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
         GET problems""",

@@ -1,0 +1,12 @@
+"""Resource usage on cgroup v2 with controllers (docs/monitoring.md)."""
+
+import known_load
+from harness import scenario
+
+
+@scenario(seconds=400)
+def usage_is_read_from_the_cgroup(cluster):
+    cluster.put(known_load.spec("load"), seconds=120)
+    cluster.put(known_load.limited_spec("limited"), seconds=120)
+    known_load.expect_measured(cluster, "load", "cgroup", seconds=120)
+    known_load.expect_throttled(cluster, "limited", seconds=120)
