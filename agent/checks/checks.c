@@ -341,6 +341,10 @@ static void on_notification(const struct notify_message *message, void *data)
              (struct supervisor_event){.kind = EVENT_EXTEND,
                                        .limit_ms = (int64_t)message->extend_ms});
     }
+    if (message->stopping) {
+        struct warden_identity identity = subject->identity;
+        feed(subject->checks, &identity, (struct supervisor_event){.kind = EVENT_STOP_ANNOUNCED});
+    }
     struct notify_message shown = *message;
     mask_secrets(subject, shown.text);
     struct check_decision decision = check_notified(&subject->policy, &shown, clock_boot_ms());

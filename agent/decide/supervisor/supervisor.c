@@ -123,6 +123,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_EXITED:
     case EVENT_READY:
     case EVENT_UNHEALTHY:
+    case EVENT_STOP_ANNOUNCED:
     case EVENT_UNREADY:
     case EVENT_STATUS_TEXT:
     case EVENT_EXTEND:

@@ -16,21 +16,22 @@
 /* Events about a process name it by (name, epoch, incarnation); those of an unknown one are
  * refused. */
 enum supervisor_event_kind {
-    EVENT_WANT,         /* `assignment`: new, changed, or to be stopped */
-    EVENT_DISOWN,       /* (name, epoch) is not ours: kill it, forget it, report nothing */
-    EVENT_STARTED,      /* exec succeeded; `pid` */
-    EVENT_NOT_STARTED,  /* the start failed, and no process is left; `failure` */
-    EVENT_EXITED,       /* its main process has ended; `exit` */
-    EVENT_CLEANING,     /* it was killed or is missing, and is cleaned up before its EMPTY */
-    EVENT_EMPTY,        /* all its processes have ended; `exit`, `error_text` of that clean-up */
-    EVENT_READY,        /* it passed its readiness check; stable_ms starts now */
-    EVENT_UNHEALTHY,    /* it failed a check; `failure` */
-    EVENT_UNREADY,      /* its readiness check keeps failing; `text` */
-    EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
-    EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
-    EVENT_RUNNER,       /* its runner has sent `report` */
-    EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */
-    EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
+    EVENT_WANT,           /* `assignment`: new, changed, or to be stopped */
+    EVENT_DISOWN,         /* (name, epoch) is not ours: kill it, forget it, report nothing */
+    EVENT_STARTED,        /* exec succeeded; `pid` */
+    EVENT_NOT_STARTED,    /* the start failed, and no process is left; `failure` */
+    EVENT_EXITED,         /* its main process has ended; `exit` */
+    EVENT_CLEANING,       /* it was killed or is missing, and is cleaned up before its EMPTY */
+    EVENT_EMPTY,          /* all its processes have ended; `exit`, `error_text` of that clean-up */
+    EVENT_READY,          /* it passed its readiness check; stable_ms starts now */
+    EVENT_UNHEALTHY,      /* it failed a check; `failure` */
+    EVENT_STOP_ANNOUNCED, /* it has sent STOPPING=1 */
+    EVENT_UNREADY,        /* its readiness check keeps failing; `text` */
+    EVENT_STATUS_TEXT,    /* it sent STATUS=; `text` */
+    EVENT_EXTEND,         /* it needs `limit_ms` more to stop */
+    EVENT_RUNNER,         /* its runner has sent `report` */
+    EVENT_UNKILLABLE,     /* a process of it has survived SIGKILL */
+    EVENT_ACKNOWLEDGED,   /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
     EVENT_HANDOFF_RESPONSE,  /* `response` to EFFECT_HANDOFF_REQUEST */

@@ -120,6 +120,7 @@ void child_set_text(struct child *child, const char *text)
 static void forget_checks(struct child *child)
 {
     child->passed_ms = 0;
+    child->announced_stop = false;
     child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
     g_clear_pointer(&child->failing_why, g_free);
     child_set_text(child, NULL);
@@ -504,6 +505,15 @@ static void show_starting(struct child *child)
     set_reason(child, status->runner->missing_data);
 }
 
+/* A process that has announced its stop is still supervised as a running one. */
+static void show_running(struct child *child)
+{
+    bool serves = !child->announced_stop;
+    show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STOPPING);
+    child->status->ready = serves;
+    set_reason(child, serves ? "" : "it has sent STOPPING=1");
+}
+
 bool child_show_unready(struct child *child, const char *why)
 {
     /* After a restart the reason tells how the previous process ended, which says more. */
@@ -543,11 +553,7 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
         break;
     case CHILD_STARTING: show_starting(child); break;
     case CHILD_ENDING: show_left(child); break;
-    case CHILD_RUNNING:
-        show_state(child->status, BROOD__CHILD_STATE__RUNNING);
-        child->status->ready = TRUE;
-        set_reason(child, "");
-        break;
+    case CHILD_RUNNING: show_running(child); break;
     case CHILD_DELAYING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
         set_reason(child, "waiting for stop_delay_ms to pass");

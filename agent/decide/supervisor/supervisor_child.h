@@ -20,12 +20,13 @@ struct child {
     uint64_t live_epoch;           /* of the process, also when it is disowned */
     uint32_t live_incarnation;
     bool executed;
-    bool unkillable;  /* the process that lives was killed, and does not end */
-    bool cleaning;    /* all that lives of it is its clean-up */
-    bool unrecorded;  /* found alive without a record: its epoch is not over for that */
-    bool unwanted;    /* the control plane has disowned it, and waits for its death */
-    bool had_been_up; /* its record is from this boot */
-    bool had_ended;   /* its record was written between two starts */
+    bool unkillable;     /* the process that lives was killed, and does not end */
+    bool cleaning;       /* all that lives of it is its clean-up */
+    bool announced_stop; /* its process has sent STOPPING=1; not recorded */
+    bool unrecorded;     /* found alive without a record: its epoch is not over for that */
+    bool unwanted;       /* the control plane has disowned it, and waits for its death */
+    bool had_been_up;    /* its record is from this boot */
+    bool had_ended;      /* its record was written between two starts */
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
     uint64_t delay_began_ms; /* when its stop_delay_ms began; 0: its stop was not delayed */

@@ -152,6 +152,14 @@ static bool step_runner(struct supervisor *supervisor, struct child *child,
     return true;
 }
 
+static void step_stop_announced(struct supervisor *supervisor, struct child *child)
+{
+    if (child->state != CHILD_RUNNING || child->announced_stop) return;
+    child->announced_stop = true;
+    child_show(child, supervisor->now_ms, supervisor->wall_ms);
+    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
+}
+
 static void step_empty(struct supervisor *supervisor, struct child *child,
                        const struct supervisor_event *event)
 {
@@ -175,6 +183,7 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     case EVENT_EXITED: return step_exited(supervisor, child, event, error);
     case EVENT_READY: return step_ready(supervisor, child, event, error);
     case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
+    case EVENT_STOP_ANNOUNCED: step_stop_announced(supervisor, child); return true;
     case EVENT_UNREADY:
         if (child_show_unready(child, event->text))
             supervisor_add_effect(supervisor, child, EFFECT_REPORT);

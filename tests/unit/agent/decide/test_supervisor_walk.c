@@ -170,8 +170,8 @@ static void live_on(struct walk *walk, struct place *place)
 static void check(struct walk *walk, struct place *place)
 {
     static const enum supervisor_event_kind kinds[] = {EVENT_READY, EVENT_UNHEALTHY,
-                                                       EVENT_STATUS_TEXT};
-    struct supervisor_event event = about(place, kinds[pick(walk, 3)]);
+                                                       EVENT_STATUS_TEXT, EVENT_STOP_ANNOUNCED};
+    struct supervisor_event event = about(place, kinds[pick(walk, G_N_ELEMENTS(kinds))]);
     event.failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__HEALTH, true, "ill");
     event.text = pick(walk, 2) == 0 ? "" : "busy";
     apply_event(walk, &event);
