@@ -2,9 +2,9 @@
 #include "base/address.h"
 #include "base/error.h"
 #include "discovery/decide/dns_answer.h"
+#include "discovery/host_cache.h"
 #include "model/limits.h"
 
-#define WATCH_IDLE_MS 300000
 #define QUERY_WAIT_MS 3000 /* resolvers give up after five seconds */
 #define CONNECTION_IDLE_MS 10000
 #define UNSENT_BYTES_MAX (256u * 1024) /* to a client that does not read */
@@ -17,6 +17,7 @@ struct dns_server {
     uv_timer_t tick;
     unsigned open_handles;
     struct view *view;
+    struct host_cache *hosts;
     int64_t ttl_ms;
     GQueue waiting;     /* struct waiting, oldest first */
     GQueue connections; /* struct connection, the longest idle first */
@@ -41,7 +42,7 @@ struct origin {
     struct sockaddr_in6 address;   /* or a sockaddr_in */
 };
 
-/* A query about members that are being fetched. */
+/* A query about members or hosts that are being fetched. */
 struct waiting {
     struct origin origin;
     uint64_t until_ms;
@@ -104,9 +105,10 @@ static bool try_respond(struct dns_server *server, const struct origin *origin,
                                     .may_wait = may_wait,
                                     .ttl_s = (uint32_t)MIN(ttl_ms / 1000, INT32_MAX),
                                     .turn = g_random_int()};
-    const struct members_source source = view_source(server->view);
+    const struct dns_sources sources = {view_source(server->view),
+                                        host_cache_source(server->hosts)};
     g_autoptr(GBytes) response = NULL;
-    enum dns_outcome outcome = dns_answer(&query, &source, &response);
+    enum dns_outcome outcome = dns_answer(&query, &sources, &response);
     if (outcome != DNS_ANSWERED) return outcome == DNS_IGNORED;
     uv_buf_t packet;
     packet.base = (char *)g_bytes_get_data(response, &packet.len);
@@ -273,10 +275,11 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     server->udp.data = server->listener.data = server->tick.data = server;
     server->open_handles = 3;
     uv_timer_start(&server->tick, on_tick, TICK_MS, TICK_MS);
-    servers.idle_ms = WATCH_IDLE_MS;
+    servers.idle_ms = VIEW_IDLE_MS;
     servers.updated = on_updated;
     servers.data = server;
     server->view = view_open(&servers);
+    server->hosts = host_cache_open(servers.loop, on_updated, server);
     const char *why = start_listening(server, listen);
     if (why == NULL) return server;
     error_set(error, ERROR_FAILED, "listen on '%s': %s", listen, why);
@@ -293,6 +296,7 @@ static void on_closed(uv_handle_t *handle)
 void dns_server_close(struct dns_server *server)
 {
     view_close(server->view);
+    host_cache_close(server->hosts);
     g_queue_clear_full(&server->waiting, waiting_free);
     while (server->connections.length > 0)
         connection_close(g_queue_peek_head(&server->connections));

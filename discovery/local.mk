@@ -5,5 +5,6 @@ discovery_libdiscovery_a_SOURCES = \
 	discovery/decide/members.h \
 	discovery/decide/template.c discovery/decide/template.h \
 	discovery/dns_server.c discovery/dns_server.h \
+	discovery/host_cache.c discovery/host_cache.h \
 	discovery/view.c discovery/view.h
 DISCOVERY_LIBS = discovery/libdiscovery.a $(CLIENT_LIBS) $(LDNS_LIBS)

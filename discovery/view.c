@@ -4,6 +4,7 @@
 #include "model/json/json.h"
 #include "model/json/json_tree.h"
 #include "model/limits.h"
+#include "model/spec/spec.h"
 #include <inttypes.h>
 
 /* A server that hangs is indistinguishable from one without changes until both have passed. */
@@ -22,7 +23,7 @@
 #define NAME_PATH "/v1/names/%s/members"
 #define GROUPS "/v1/groups/"
 
-enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_CLUSTER };
+enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_SERVICES, WATCH_CLUSTER };
 
 struct watch {
     struct view *view;
@@ -124,13 +125,21 @@ static void watch_close(void *data)
 
 /* ---------------------------------------------------------------- responses */
 
+static bool is_stopping_namesake(const struct watch *watch, const Brood__Name *member)
+{
+    if (member->state != BROOD__CHILD_STATE__STOPPING) return false;
+    g_autofree char *path = g_strdup_printf(NAME_PATH, member->name);
+    return strcmp(path, watch->path) == 0;
+}
+
 /* Takes ownership of `member`, which may be NULL. Returns false if it is malformed. */
-static bool add_member(struct watch *watch, Brood__Name *member)
+static bool add_member(struct watch *watch, Brood__Name *member, bool is_alone)
 {
     bool valid = member != NULL && member->name != NULL;
     /* On a silent node a child is `unknown`, long before the lease ends. */
-    if (valid && member->state == BROOD__CHILD_STATE__RUNNING && member->ready &&
-        member->address != NULL)
+    if (valid && member->address != NULL &&
+        ((member->state == BROOD__CHILD_STATE__RUNNING && member->ready) ||
+         (is_alone && is_stopping_namesake(watch, member))))
         g_ptr_array_add(watch->gathered, member);
     else message_free(member);
     return valid;
@@ -143,14 +152,28 @@ static Brood__Name *decode_member(const cJSON *object)
     return (Brood__Name *)json_decode_tolerant(&brood__name__descriptor, text, strlen(text), NULL);
 }
 
+/* Returns false if it is malformed. */
+static bool add_service(struct watch *watch, const cJSON *object)
+{
+    Brood__Name service = BROOD__NAME__INIT;
+    service.name = (char *)json_string(object, "name");
+    if (service.name == NULL || !name_is_valid(service.name)) return false;
+    g_ptr_array_add(watch->gathered, message_copy(&service.base));
+    return true;
+}
+
 static bool read_page(struct watch *watch, const struct call_response *response)
 {
     g_autoptr(cJSON) page = json_parse(response->body, response->size, NULL);
-    const cJSON *members = json_member(page, "members");
+    bool has_services = watch->kind == WATCH_SERVICES;
+    const cJSON *members = json_member(page, has_services ? "items" : "members");
     const char *cursor = json_string(page, "next_cursor");
     if (!cJSON_IsArray(members)) return false;
+    bool is_alone = cJSON_GetArraySize(members) == 1 && cursor == NULL && watch->gathered->len == 0;
     for (const cJSON *member = members->child; member != NULL; member = member->next)
-        if (!add_member(watch, decode_member(member))) return false;
+        if (!(has_services ? add_service(watch, member)
+                           : add_member(watch, decode_member(member), is_alone)))
+            return false;
     if (cursor != NULL) watch->cursor = g_uri_escape_string(cursor, NULL, FALSE);
     return true;
 }
@@ -234,6 +257,11 @@ static void publish(struct watch *watch, unsigned status)
                                                                  : MEMBERS_DENIED,
                                       .ready = (Brood__Name *const *)watch->ready->pdata,
                                       .count = watch->ready->len};
+    if (watch->members.count == 1 &&
+        watch->members.ready[0]->state == BROOD__CHILD_STATE__STOPPING) {
+        watch->members.stopping = watch->members.ready[0];
+        watch->members.count = 0;
+    }
     /* After a first query the next is sent at once, before another watch reuses the connection. */
     uint64_t pause_ms = watch->turn == TURN_HELD ? 0 : PAUSE_MS;
     uv_timer_start(&watch->timer, send_query, status == 403 ? DENIED_PAUSE_MS : pause_ms, 0);
@@ -349,12 +377,16 @@ static bool is_too_stale(const struct watch *watch)
 static struct members find(enum members_of kind, const char *name, void *data)
 {
     struct view *view = data;
-    bool is_group = kind == MEMBERS_OF_GROUP;
-    g_autofree char *path = g_strdup_printf(is_group ? GROUPS "%s" : NAME_PATH, name);
+    static const enum watch_kind kinds[] = {[MEMBERS_OF_NAME] = WATCH_NAME,
+                                            [MEMBERS_OF_GROUP] = WATCH_GROUP,
+                                            [MEMBERS_OF_CLUSTER] = WATCH_SERVICES};
+    g_autofree char *path = kind == MEMBERS_OF_NAME    ? g_strdup_printf(NAME_PATH, name)
+                            : kind == MEMBERS_OF_GROUP ? g_strconcat(GROUPS, name, NULL)
+                                                       : g_strdup("/v1/services");
     struct watch *watch = g_hash_table_lookup(view->watches, path);
     if (watch == NULL) {
         if (!make_room(view)) return (struct members){.outcome = MEMBERS_UNKNOWN};
-        watch = watch_open(view, is_group ? WATCH_GROUP : WATCH_NAME, path);
+        watch = watch_open(view, kinds[kind], path);
         g_hash_table_insert(view->watches, watch->path, watch);
     }
     watch->used_ms = uv_now(view->options.loop);

@@ -7,6 +7,8 @@
 #include "client/endpoints.h"
 #include "discovery/decide/members.h"
 
+#define VIEW_IDLE_MS 300000 /* the usual `idle_ms` */
+
 /* All of it is borrowed until view_close. */
 struct view_options {
     uv_loop_t *loop;

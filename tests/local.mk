@@ -6,6 +6,7 @@ include tests/unit/base/local.mk
 include tests/unit/model/local.mk
 include tests/unit/raft_fsm/local.mk
 include tests/unit/client/local.mk
+include tests/unit/discovery/local.mk
 include tests/unit/warden/local.mk
 include tests/unit/agent/local.mk
 include tests/unit/controlplane/local.mk
@@ -17,6 +18,7 @@ include tests/simulation/local.mk
 include tests/integration/local.mk
 include tests/system/e2e/local.mk
 include tests/system/partitions/local.mk
+EXTRA_DIST += tests/system/discovery/proxies
 include tests/system/linearizability/local.mk
 include tests/system/web/local.mk
 include tests/fuzz/local.mk

@@ -20,10 +20,14 @@
 #define RETRY_FIRST_MS 1000
 #define RETRY_MAX_MS 30000
 #define FOR_EVER (-1)
+#define RENDER_PAUSE_MAX_MS (VIEW_IDLE_MS / 2) /* rendering keeps the watches in use */
+#define LINKS_MAX 40                           /* as in the kernel */
+#define TOO_MANY                                                                                   \
+    "the template needs more than " G_STRINGIFY(LIMIT_WATCHES) " names, groups and services"
 #define MAX_STALE_DEFAULT_MS LIMIT_OUTAGE_MAX_MS /* as long as children can survive an outage */
 
 static struct {
-    char *listen, *pid_file, *signal;
+    char *listen, *check, *pid_file, *signal;
     int64_t max_stale_ms, interval_ms, timeout_ms;
     bool once;
     int64_t ttl_ms; /* -1: not given */
@@ -31,7 +35,7 @@ static struct {
     .ttl_ms = -1, .max_stale_ms = MAX_STALE_DEFAULT_MS, .interval_ms = 1000, .timeout_ms = 30000};
 
 /* Static, because the loop closes them after the command has returned. */
-static uv_signal_t terminate, interrupt;
+static uv_signal_t terminate, interrupt, hangup;
 static uv_timer_t limit;
 static bool is_stopping;
 
@@ -124,6 +128,8 @@ const struct command dns_command = {
 
 static const struct cli_option template_options[] = {
     {"once", 0, OPTION_FLAG(&options.once), "Write the file and exit"},
+    {"check", 0, OPTION_TEXT(&options.check, "COMMAND"),
+     "Replace FILE only if this succeeds; the new text's path is its last argument"},
     {"pid-file", 0, OPTION_TEXT(&options.pid_file, "FILE"),
      "After each change, signal the process whose id is in this file"},
     {"signal", 0, OPTION_TEXT(&options.signal, "SIGNAL"),
@@ -131,17 +137,18 @@ static const struct cli_option template_options[] = {
     {"interval", 0, OPTION_DURATION(&options.interval_ms),
      "Minimum time between two changes (default: 1s)"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
-     "Time limit for COMMAND, and with --once for the servers (default: 30s)"},
+     "Time limit for each command, and with --once for the servers (default: 30s)"},
     {0},
 };
 
 struct writer {
     struct text_template *parsed;
     struct members_source source;
-    const char *path;
-    char **command; /* NULL: none */
+    const char *template_path, *path;
+    char **check, **command; /* NULL: none */
     int signal;
     bool updated;     /* since the last rendering */
+    bool must_reread; /* the template, after SIGHUP */
     bool must_notify; /* the file's reader may not have the present text */
     GString *text, *notes;
 };
@@ -151,17 +158,47 @@ static void on_updated(void *writer)
     ((struct writer *)writer)->updated = true;
 }
 
+static void on_hangup(uv_signal_t *handle, int number)
+{
+    struct writer *writer = handle->data;
+    (void)number;
+    writer->must_reread = writer->updated = true;
+}
+
+/* Keeps the previous template if it fails. */
+static bool read_template(struct writer *writer, GError **error)
+{
+    g_autofree char *text = NULL;
+    gsize size;
+    if (!g_file_get_contents(writer->template_path, &text, &size, error)) return false;
+    struct text_template *parsed = template_new(text, size, error);
+    if (parsed == NULL) return false;
+    template_free(writer->parsed);
+    writer->parsed = parsed;
+    return true;
+}
+
+static void reread_template(struct writer *writer)
+{
+    g_autoptr(GError) error = NULL;
+    writer->must_reread = false;
+    if (read_template(writer, &error)) g_message("read %s again", writer->template_path);
+    else g_warning("%s: %s; keeping the previous template", writer->template_path, error->message);
+}
+
+/* Logs the notes when they have changed. */
 static enum template_outcome render(struct writer *writer)
 {
-    g_autoptr(GString) noted = writer->notes;
-    writer->notes = g_string_new(NULL);
+    g_autoptr(GString) notes = g_string_new(NULL);
     writer->updated = false;
     g_string_truncate(writer->text, 0);
     enum template_outcome outcome =
-        template_render(writer->parsed, &writer->source, writer->text, writer->notes);
-    if (!g_string_equal(noted, writer->notes))
-        for (const char *at = writer->notes->str; *at != '\0'; at = strchr(at, '\n') + 1)
-            g_warning("%.*s", (int)strcspn(at, "\n"), at);
+        template_render(writer->parsed, &writer->source, writer->text, notes);
+    if (outcome == TEMPLATE_TOO_MANY) g_string_assign(notes, "nothing is written: " TOO_MANY "\n");
+    if (outcome == TEMPLATE_WAITS || g_string_equal(notes, writer->notes)) return outcome;
+    g_string_assign(writer->notes, notes->str);
+    for (const char *at = notes->str; *at != '\0'; at = strchr(at, '\n') + 1)
+        g_warning("%.*s", (int)strcspn(at, "\n"), at);
     return outcome;
 }
 
@@ -173,28 +210,6 @@ static bool copy_owner_and_mode(const struct new_file *file, const struct stat *
         return fail_errno(error, "set the owner of", part);
     return lchmod(part, old != NULL ? old->st_mode & 0777 : 0644) == 0 ||
            fail_errno(error, "set the mode of", part);
-}
-
-static bool write_if_changed(struct writer *writer, GError **error)
-{
-    struct stat old;
-    g_autofree char *before = NULL;
-    bool exists = stat(writer->path, &old) == 0;
-    if (exists && !S_ISREG(old.st_mode))
-        return error_set(error, ERROR_INVALID, "'%s' is not a file", writer->path);
-    if (g_file_get_contents(writer->path, &before, NULL, NULL) &&
-        strcmp(before, writer->text->str) == 0)
-        return true;
-    struct new_file *file = new_file_open(writer->path, error);
-    if (file == NULL || !new_file_write(file, writer->text->str, writer->text->len, error) ||
-        !copy_owner_and_mode(file, exists ? &old : NULL, error)) {
-        new_file_drop(file);
-        return false;
-    }
-    writer->must_notify = true;
-    if (!new_file_keep(file, error)) return false;
-    g_message("wrote %s", writer->path);
-    return true;
 }
 
 static bool send_signal(const struct writer *writer, GError **error)
@@ -226,14 +241,14 @@ static void on_command_closed(uv_handle_t *process)
     g_free(process->data);
 }
 
-static bool run_after(const struct writer *writer, GError **error)
+static bool run_program(char **arguments, GError **error)
 {
     uv_stdio_container_t streams[] = {{.flags = UV_IGNORE},
                                       {UV_INHERIT_FD, .data.fd = STDOUT_FILENO},
                                       {UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
     const uv_process_options_t spawn = {.exit_cb = on_command_end,
-                                        .file = writer->command[0],
-                                        .args = writer->command,
+                                        .file = arguments[0],
+                                        .args = arguments,
                                         .flags = UV_PROCESS_DETACHED, /* a group, to kill */
                                         .stdio = streams,
                                         .stdio_count = G_N_ELEMENTS(streams)};
@@ -251,10 +266,64 @@ static bool run_after(const struct writer *writer, GError **error)
     return run->succeeded;
 }
 
-/* The command comes first, so that it can test the file. */
+static bool passes_check(const struct writer *writer, const char *candidate, GError **error)
+{
+    if (writer->check == NULL) return true;
+    g_autoptr(GPtrArray) arguments = g_ptr_array_new();
+    for (char **word = writer->check; *word != NULL; word++)
+        g_ptr_array_add(arguments, *word);
+    g_ptr_array_add(arguments, (char *)candidate);
+    g_ptr_array_add(arguments, NULL);
+    if (run_program((char **)arguments->pdata, error)) return true;
+    g_prefix_error(error, "'%s' is unchanged: check its new text: ", writer->path);
+    return false;
+}
+
+/* For g_free. Unlike realpath, this also follows a link whose target does not exist yet. */
+static char *follow_links(const char *path)
+{
+    char *result = g_strdup(path);
+    for (unsigned i = 0; i < LINKS_MAX; i++) {
+        g_autofree char *target = g_file_read_link(result, NULL);
+        if (target == NULL) break;
+        g_autofree char *folder = g_path_get_dirname(result);
+        g_free(result);
+        result =
+            g_path_is_absolute(target) ? g_strdup(target) : g_build_filename(folder, target, NULL);
+    }
+    return result;
+}
+
+static bool write_if_changed(struct writer *writer, GError **error)
+{
+    struct stat old;
+    g_autofree char *before = NULL;
+    /* This fails for a cycle of links, and for a link that fs.protected_symlinks forbids. */
+    bool exists = stat(writer->path, &old) == 0;
+    if (!exists && errno != ENOENT) return fail_errno(error, "write", writer->path);
+    if (exists && !S_ISREG(old.st_mode))
+        return error_set(error, ERROR_INVALID, "'%s' is not a file", writer->path);
+    g_autofree char *target = follow_links(writer->path);
+    /* A file that was there before this process started may never have been checked. */
+    if (g_file_get_contents(target, &before, NULL, NULL) && strcmp(before, writer->text->str) == 0)
+        return !writer->must_notify || passes_check(writer, target, error);
+    struct new_file *file = new_file_open(target, error);
+    if (file == NULL || !new_file_write(file, writer->text->str, writer->text->len, error) ||
+        !copy_owner_and_mode(file, exists ? &old : NULL, error) ||
+        !passes_check(writer, new_file_part(file), error)) {
+        new_file_drop(file);
+        return false;
+    }
+    writer->must_notify = true;
+    if (!new_file_keep(file, error)) return false;
+    g_message("wrote %s", writer->path);
+    return true;
+}
+
+/* The command comes first, so that its failure prevents the signal. */
 static bool notify_reader(struct writer *writer, GError **error)
 {
-    if (writer->command != NULL && !run_after(writer, error)) return false;
+    if (writer->command != NULL && !run_program(writer->command, error)) return false;
     if (options.pid_file != NULL && !send_signal(writer, error)) return false;
     writer->must_notify = false;
     return true;
@@ -270,11 +339,11 @@ static int write_once(struct writer *writer)
         if (left_ms <= 0 || !await(&writer->updated, left_ms))
             return command_fail(EXIT_NO_SERVER, "nothing is written: the members are not known");
     }
+    if (outcome == TEMPLATE_TOO_MANY) return EXIT_FAILED; /* render has said why */
     if (outcome == TEMPLATE_DENIED)
         return command_fail(EXIT_DENIED, "nothing is written: the token may not read the members");
     if (writer->path == NULL) fputs(writer->text->str, stdout);
-    else if (!write_if_changed(writer, &error) ||
-             (writer->must_notify && !notify_reader(writer, &error)))
+    else if (!write_if_changed(writer, &error) || !notify_reader(writer, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     return EXIT_DONE;
 }
@@ -292,19 +361,22 @@ static int keep_writing(struct writer *writer)
     g_autoptr(GString) failed = g_string_new(NULL); /* the text of the last failure */
     int64_t pause_ms = 0, retry_ms = 0;
     log_start("template");
-    writer->must_notify = true; /* an earlier run may have ended between writing and notifying */
+    uv_signal_init(limit.loop, &hangup);
+    hangup.data = writer;
+    uv_signal_start(&hangup, on_hangup, SIGHUP);
     while (!is_stopping) {
         g_autoptr(GError) error = NULL;
         int64_t left_ms = retry_ms - monotonic_ms();
+        if (writer->must_reread) reread_template(writer);
         if (render(writer) != TEMPLATE_RENDERED) {
-            await(&writer->updated, FOR_EVER);
+            await(&writer->updated, RENDER_PAUSE_MAX_MS);
         } else if (left_ms > 0 && g_string_equal(failed, writer->text)) {
             await(&writer->updated, left_ms);
         } else if (bring_up_to_date(writer, &error)) {
             pause_ms = retry_ms = 0;
             await(&is_stopping, options.interval_ms);
         } else if (error == NULL) {
-            await(&writer->updated, FOR_EVER);
+            await(&writer->updated, RENDER_PAUSE_MAX_MS);
         } else {
             pause_ms = CLAMP(2 * pause_ms, RETRY_FIRST_MS, RETRY_MAX_MS);
             retry_ms = monotonic_ms() + pause_ms;
@@ -313,49 +385,65 @@ static int keep_writing(struct writer *writer)
             await(&is_stopping, options.interval_ms);
         }
     }
+    uv_close((uv_handle_t *)&hangup, NULL);
     return EXIT_DONE;
+}
+
+static bool is_same_file(const char *path, const char *other)
+{
+    struct stat first, second;
+    return stat(path, &first) == 0 && stat(other, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
 }
 
 /* Returns an exit code. */
 static int read_arguments(const struct invocation *call, struct writer *writer)
 {
     g_autoptr(GError) error = NULL;
-    g_autofree char *text = NULL;
-    gsize size;
+    writer->template_path = call->arguments[0];
     writer->path = call->count > 1 ? call->arguments[1] : NULL;
     writer->command = call->rest != NULL && call->rest[0] != NULL ? call->rest : NULL;
     writer->signal = options.signal != NULL ? signal_from_name(options.signal) : SIGHUP;
     if (writer->signal == 0 || (options.signal != NULL && options.pid_file == NULL))
         return command_fail(EXIT_USAGE,
                             "--signal takes a name such as SIGUSR2, and needs --pid-file");
-    if (writer->path == NULL && (writer->command != NULL || options.pid_file != NULL))
+    if (writer->path == NULL &&
+        (writer->command != NULL || options.check != NULL || options.pid_file != NULL))
         return command_fail(EXIT_USAGE, "name the FILE to write");
-    if (g_strcmp0(writer->path, call->arguments[0]) == 0)
+    if (writer->path != NULL && is_same_file(writer->path, writer->template_path))
         return command_fail(EXIT_USAGE, "FILE would replace its own TEMPLATE");
-    if (!g_file_get_contents(call->arguments[0], &text, &size, &error) ||
-        (writer->parsed = template_new(text, size, &error)) == NULL)
+    if (options.check != NULL && !g_shell_parse_argv(options.check, NULL, &writer->check, &error))
+        return command_fail(EXIT_USAGE, "--check: %s", error->message);
+    if (!read_template(writer, &error))
         return command_fail(EXIT_USAGE, "%s: %s", call->arguments[0], error->message);
     return EXIT_DONE;
 }
 
 static int run_template(const struct invocation *call)
 {
-    struct writer writer = {0};
+    /* An earlier run may have ended between writing and notifying. */
+    struct writer writer = {.must_notify = true};
     int exit_code = read_arguments(call, &writer);
-    if (exit_code != EXIT_DONE) return exit_code;
+    if (exit_code != EXIT_DONE) {
+        g_strfreev(writer.check);
+        return exit_code;
+    }
     struct view_options servers = service_begin(call->api);
+    bool is_once = options.once || writer.path == NULL;
+    servers.idle_ms = is_once ? 0 : VIEW_IDLE_MS; /* for services that were removed */
     servers.updated = on_updated;
     servers.data = &writer;
     struct view *view = view_open(&servers);
     writer.source = view_source(view);
     writer.text = g_string_new(NULL);
     writer.notes = g_string_new(NULL);
-    exit_code = options.once || writer.path == NULL ? write_once(&writer) : keep_writing(&writer);
+    exit_code = is_once ? write_once(&writer) : keep_writing(&writer);
     g_string_free(writer.text, TRUE);
     g_string_free(writer.notes, TRUE);
     view_close(view);
     service_end();
     template_free(writer.parsed);
+    g_strfreev(writer.check);
     return exit_code;
 }
 
@@ -365,7 +453,8 @@ const struct command template_command = {
     .usage = "TEMPLATE [FILE] [OPTION...] [-- COMMAND...]",
     .description =
         "Rewrites FILE whenever the ready members of a group change, then runs COMMAND or\n"
-        "sends a signal. Without FILE, prints the text once. See docs/discovery.md.\n\n"
+        "sends a signal. Without FILE, prints the text once. SIGHUP makes it read TEMPLATE\n"
+        "again. See docs/discovery.md.\n\n"
         "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
         "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
     .arguments = {1, 2},

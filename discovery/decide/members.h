@@ -7,7 +7,11 @@
 #include <stdbool.h>
 #include <string.h>
 
-enum members_of { MEMBERS_OF_NAME, MEMBERS_OF_GROUP };
+enum members_of {
+    MEMBERS_OF_NAME,
+    MEMBERS_OF_GROUP,
+    MEMBERS_OF_CLUSTER, /* its services, whether ready or not; each has only a valid name */
+};
 
 struct members {
     enum {
@@ -19,10 +23,13 @@ struct members {
     /* Those who are ready, sorted by name. Each has a name and an address. */
     Brood__Name *const *ready;
     size_t count;
+    /* If the name is that of a child that is stopping: that child, with its address. Or NULL. */
+    const Brood__Name *stopping;
 };
 
 struct members_source {
-    /* `name` is valid (model/spec/spec.h). The result is borrowed until the next call. */
+    /* `name` is valid (model/spec/spec.h), or NULL for the cluster. The result is borrowed until
+     * the caller returns to the event loop; further calls do not invalidate it. */
     struct members (*find)(enum members_of kind, const char *name, void *data);
     void *data;
 };

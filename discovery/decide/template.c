@@ -5,30 +5,74 @@
 
 #define SAFE_MARKS "._-:/@+=,[]" /* with letters and digits, one word in any configuration file */
 
+/* {{#members}} is within the body of {{#services}}. All other sections are at the top level. */
+enum section_kind { SECTION_NAME, SECTION_GROUP, SECTION_SERVICES, SECTION_MEMBERS, SECTION_TOP };
+static const char *const section_words[] = {"name", "group", "services", "members"};
+#define DEPTH_MAX 2
+
+/* The parts of a section, in the order in which they are written. */
+enum part { PART_BODY, PART_SEPARATOR, PART_ELSE, PART_COUNT };
+
+struct section {
+    enum section_kind kind;
+    char *name;                /* of a name or group */
+    GArray *parts[PART_COUNT]; /* struct piece; NULL: absent. Only the body has more than text */
+};
+
 struct piece {
-    enum piece_kind { TEXT, FIELD, OPEN, ELSE, CLOSE } kind;
-    char *text;         /* itself, the field, or the name after OPEN */
-    char *fallback;     /* FIELD: for a member without it; NULL: none */
-    enum members_of of; /* OPEN */
+    enum { TEXT, FIELD, SECTION } kind;
+    char *text;     /* itself, or the field's name */
+    char *fallback; /* FIELD: for a member without it; NULL: none */
+    struct section *section;
 };
 
-/* Sections do not nest: OPEN, TEXT and FIELD, perhaps ELSE and TEXT, CLOSE. */
 struct text_template {
-    GArray *pieces;
+    struct section *top;
 };
 
-static const char *const section_words[] = {
-    [MEMBERS_OF_NAME] = "name", [MEMBERS_OF_GROUP] = "group"};
+static void section_free(struct section *section)
+{
+    if (section == NULL) return;
+    for (size_t i = 0; i < PART_COUNT; i++)
+        g_clear_pointer(&section->parts[i], g_array_unref);
+    g_free(section->name);
+    g_free(section);
+}
+
+static void clear_piece(void *data)
+{
+    struct piece *piece = data;
+    g_free(piece->text);
+    g_free(piece->fallback);
+    section_free(piece->section);
+}
+
+static void add_part(struct section *section, enum part part)
+{
+    section->parts[part] = g_array_new(FALSE, FALSE, sizeof(struct piece));
+    g_array_set_clear_func(section->parts[part], clear_piece);
+}
+
+static struct section *section_new(enum section_kind kind, const char *name)
+{
+    struct section *section = g_new(struct section, 1);
+    *section = (struct section){kind, .name = g_strdup(name)};
+    add_part(section, PART_BODY);
+    return section;
+}
 
 /* ---------------------------------------------------------------- parsing */
 
+struct open_section {
+    struct section *section;
+    enum part part;  /* that is being read */
+    const char *tag; /* where it began */
+};
+
 struct parser {
-    GArray *pieces;
     const char *start, *at;
-    enum piece_kind after; /* the last of OPEN, ELSE and CLOSE */
-    enum members_of of;
-    const char *opened; /* the tag of that section */
-    unsigned sections;
+    struct open_section open[1 + DEPTH_MAX]; /* the first is the top level */
+    unsigned depth;
     GError **error;
 };
 
@@ -40,59 +84,86 @@ static bool refuse(const struct parser *parser, const char *place, const char *w
     return error_set(parser->error, ERROR_INVALID, "line %u: %s", line, why);
 }
 
-static void clear_piece(void *data)
+static void add_piece(struct parser *parser, struct piece piece)
 {
-    struct piece *piece = data;
-    g_free(piece->text);
-    g_free(piece->fallback);
+    const struct open_section *open = &parser->open[parser->depth];
+    g_array_append_val(open->section->parts[open->part], piece);
 }
 
 static void add_text(struct parser *parser, const char *end)
 {
-    struct piece piece = {TEXT, .text = g_strndup(parser->at, (size_t)(end - parser->at))};
-    g_array_append_val(parser->pieces, piece);
+    add_piece(parser,
+              (struct piece){TEXT, .text = g_strndup(parser->at, (size_t)(end - parser->at))});
 }
 
 /* These return what is wrong with the tag, or NULL. */
-static const char *read_open(struct parser *parser, char *tag, struct piece *piece)
+static const char *read_open(struct parser *parser, char *tag)
 {
+    const struct open_section *open = &parser->open[parser->depth];
     char *name = tag + strcspn(tag, " ");
     if (*name != '\0') *name++ = '\0';
-    if (parser->after != CLOSE) return "a section cannot begin within another";
-    if (++parser->sections > LIMIT_WATCHES)
-        return "more than " G_STRINGIFY(LIMIT_WATCHES) " sections";
-    parser->of = strcmp(tag, "name") == 0 ? MEMBERS_OF_NAME : MEMBERS_OF_GROUP;
-    if (strcmp(tag, section_words[parser->of]) != 0 || !name_is_valid(g_strstrip(name)))
-        return "a section begins with {{#group NAME}} or {{#name NAME}}";
-    *piece = (struct piece){OPEN, g_strdup(name), .of = parser->of};
+    g_strstrip(name);
+    enum section_kind kind = SECTION_NAME;
+    while (kind < SECTION_TOP && strcmp(tag, section_words[kind]) != 0)
+        kind++;
+    bool is_named = kind == SECTION_NAME || kind == SECTION_GROUP;
+    if (kind == SECTION_TOP || (is_named ? !name_is_valid(name) : *name != '\0'))
+        return "a section begins with {{#group NAME}}, {{#name NAME}}, {{#services}} or "
+               "{{#members}}";
+    if (kind != SECTION_MEMBERS && parser->depth > 0)
+        return "only {{#members}} can begin within another section";
+    if (kind == SECTION_MEMBERS &&
+        (open->section->kind != SECTION_SERVICES || open->part != PART_BODY))
+        return "{{#members}} belongs into {{#services}}, before its {{separator}} and {{else}}";
+    struct section *section = section_new(kind, is_named ? name : NULL);
+    add_piece(parser, (struct piece){SECTION, .section = section});
+    parser->open[++parser->depth] = (struct open_section){section, PART_BODY, parser->at};
     return NULL;
 }
 
-static const char *read_field(const struct parser *parser, char *tag, struct piece *piece)
+static const char *read_close(struct parser *parser, const char *word)
 {
-    static const char *const plain[] = {"name", "node", "address", "host", NULL};
+    if (parser->depth == 0 ||
+        strcmp(word, section_words[parser->open[parser->depth].section->kind]) != 0)
+        return "this ends no section that has begun";
+    parser->depth--;
+    return NULL;
+}
+
+static const char *read_part(struct parser *parser, enum part part)
+{
+    struct open_section *open = &parser->open[parser->depth];
+    if (parser->depth == 0 || open->part >= part)
+        return "{{separator}} and {{else}} belong into a section, once each and in this order";
+    open->part = part;
+    add_part(open->section, part);
+    return NULL;
+}
+
+static const char *read_field(struct parser *parser, char *tag)
+{
+    static const char *const plain[] = {"name", "service", "node", "address", "host", NULL};
+    const struct open_section *open = &parser->open[parser->depth];
     char *fallback = strchr(tag, '|');
     if (fallback != NULL) *fallback++ = '\0';
     if (!g_strv_contains(plain, g_strstrip(tag)) && !g_str_has_prefix(tag, "ports.") &&
         !g_str_has_prefix(tag, "meta."))
-        return "the fields are name, node, address, host, ports.LABEL and meta.KEY";
-    if (parser->after != OPEN) return "a field belongs into a section, before its {{else}}";
-    *piece = (struct piece){FIELD, .text = g_strdup(tag)};
-    if (fallback != NULL) piece->fallback = g_strdup(g_strstrip(fallback));
+        return "the fields are name, service, node, address, host, ports.LABEL and meta.KEY";
+    if (parser->depth == 0 || open->part != PART_BODY)
+        return "a field belongs into a section, before its {{separator}} and {{else}}";
+    if (open->section->kind == SECTION_SERVICES && strcmp(tag, "service") != 0)
+        return "outside {{#members}}, the only field of {{#services}} is {{service}}";
+    add_piece(parser,
+              (struct piece){FIELD, g_strdup(tag),
+                             .fallback = fallback != NULL ? g_strdup(g_strstrip(fallback)) : NULL});
     return NULL;
 }
 
-static const char *read_tag(struct parser *parser, char *tag, struct piece *piece)
+static const char *read_structure(struct parser *parser, char *tag)
 {
-    if (tag[0] == '#') return read_open(parser, tag + 1, piece);
-    if (tag[0] == '/') {
-        piece->kind = CLOSE;
-        bool fits = parser->after != CLOSE && strcmp(tag + 1, section_words[parser->of]) == 0;
-        return fits ? NULL : "this ends no section that has begun";
-    }
-    if (strcmp(tag, "else") != 0) return read_field(parser, tag, piece);
-    piece->kind = ELSE;
-    return parser->after == OPEN ? NULL : "{{else}} belongs into a section, once";
+    if (tag[0] == '#') return read_open(parser, tag + 1);
+    if (tag[0] == '/') return read_close(parser, tag + 1);
+    return read_part(parser, strcmp(tag, "else") == 0 ? PART_ELSE : PART_SEPARATOR);
 }
 
 /* A section's tag that has a line to itself leaves no empty line. */
@@ -116,19 +187,16 @@ static bool parse_tag(struct parser *parser, const char *begin)
     const char *end = strstr(begin, "}}");
     if (end == NULL) return refuse(parser, begin, "'}}' is missing; '{{{{' is a literal '{{'");
     g_autofree char *tag = g_strndup(begin + 2, (size_t)(end - begin - 2));
-    struct piece piece = {.text = NULL};
-    const char *wrong = read_tag(parser, g_strstrip(tag), &piece);
-    if (wrong != NULL) return refuse(parser, begin, wrong);
+    g_strstrip(tag);
+    bool is_field =
+        tag[0] != '#' && tag[0] != '/' && strcmp(tag, "else") != 0 && strcmp(tag, "separator") != 0;
     end += 2;
-    if (piece.kind == OPEN) parser->opened = begin;
-    if (piece.kind != FIELD) {
-        parser->after = piece.kind;
-        widen_to_line(parser, &begin, &end);
-    }
+    if (!is_field) widen_to_line(parser, &begin, &end);
     add_text(parser, begin);
-    g_array_append_val(parser->pieces, piece);
+    parser->at = begin;
+    const char *wrong = is_field ? read_field(parser, tag) : read_structure(parser, tag);
     parser->at = end;
-    return true;
+    return wrong == NULL || refuse(parser, begin, wrong);
 }
 
 static bool parse(struct parser *parser, size_t size)
@@ -139,16 +207,16 @@ static bool parse(struct parser *parser, size_t size)
     for (const char *begin; (begin = strstr(parser->at, "{{")) != NULL;)
         if (!parse_tag(parser, begin)) return false;
     add_text(parser, end);
-    return parser->after == CLOSE || refuse(parser, parser->opened, "this section never ends");
+    return parser->depth == 0 ||
+           refuse(parser, parser->open[parser->depth].tag, "this section never ends");
 }
 
 struct text_template *template_new(const char *text, size_t size, GError **error)
 {
     g_autofree char *copy = g_strndup(size > 0 ? text : "", MIN(size, LIMIT_TEMPLATE_BYTES));
     struct text_template *parsed = g_new(struct text_template, 1);
-    parsed->pieces = g_array_new(FALSE, FALSE, sizeof(struct piece));
-    g_array_set_clear_func(parsed->pieces, clear_piece);
-    struct parser parser = {parsed->pieces, copy, copy, .after = CLOSE, .error = error};
+    parsed->top = section_new(SECTION_TOP, NULL);
+    struct parser parser = {copy, copy, .open = {{.section = parsed->top}}, .error = error};
     if (parse(&parser, size)) return parsed;
     template_free(parsed);
     return NULL;
@@ -157,7 +225,7 @@ struct text_template *template_new(const char *text, size_t size, GError **error
 void template_free(struct text_template *parsed)
 {
     if (parsed == NULL) return;
-    g_array_unref(parsed->pieces);
+    section_free(parsed->top);
     g_free(parsed);
 }
 
@@ -167,6 +235,7 @@ void template_free(struct text_template *parsed)
 static char *value_of(const Brood__Name *member, const char *field)
 {
     if (strcmp(field, "name") == 0) return g_strdup(member->name);
+    if (strcmp(field, "service") == 0) return g_strdup(member->service);
     if (strcmp(field, "node") == 0) return g_strdup(member->node);
     if (strcmp(field, "address") == 0) return g_strdup(member->address);
     if (strcmp(field, "host") == 0) {
@@ -191,43 +260,112 @@ static bool is_word(const char *value)
     return *value != '\0';
 }
 
-static bool render_member(const struct piece *piece, const Brood__Name *member, GString *text,
-                          GString *notes)
+struct renderer {
+    const struct members_source *source;
+    GString *text, *notes;
+    GHashTable *looked_up; /* "KIND NAME" */
+    bool waits, denied, too_many;
+};
+
+/* What the fields refer to. */
+struct scope {
+    const char *service;       /* NULL outside {{#services}} */
+    const Brood__Name *member; /* NULL outside a section of members */
+};
+
+static struct members look_up(struct renderer *renderer, enum members_of kind, const char *name)
 {
-    size_t before = text->len;
-    for (; piece->kind == TEXT || piece->kind == FIELD; piece++) {
-        g_autofree char *value = piece->kind == FIELD ? value_of(member, piece->text) : NULL;
-        const char *own = piece->kind == TEXT ? piece->text : piece->fallback;
-        if (value != NULL ? !is_word(value) : own == NULL) {
-            g_string_append_printf(
-                notes, "'%s' is left out: its %s is %s\n", member->name, piece->text,
-                value == NULL ? "missing" : "not one word of letters, digits and " SAFE_MARKS);
-            g_string_truncate(text, before);
+    g_hash_table_add(renderer->looked_up,
+                     g_strdup_printf("%d %s", (int)kind, name != NULL ? name : ""));
+    /* Any more would evict each other, and never be known all at once. */
+    renderer->too_many |= g_hash_table_size(renderer->looked_up) > LIMIT_WATCHES;
+    if (renderer->too_many) return (struct members){.outcome = MEMBERS_UNKNOWN};
+    return renderer->source->find(kind, name, renderer->source->data);
+}
+
+static struct members find_items(struct renderer *renderer, const struct section *section,
+                                 const char *service)
+{
+    if (section->kind == SECTION_SERVICES) return look_up(renderer, MEMBERS_OF_CLUSTER, NULL);
+    if (section->kind == SECTION_MEMBERS) {
+        /* A token may see a service without the right to its name. Groups are filtered instead. */
+        struct members members = look_up(renderer, MEMBERS_OF_NAME, service);
+        return members.outcome != MEMBERS_DENIED ? members
+                                                 : look_up(renderer, MEMBERS_OF_GROUP, service);
+    }
+    guint before = g_hash_table_size(renderer->looked_up);
+    struct members members =
+        look_up(renderer, section->kind == SECTION_NAME ? MEMBERS_OF_NAME : MEMBERS_OF_GROUP,
+                section->name);
+    if (members.outcome == MEMBERS_ABSENT && g_hash_table_size(renderer->looked_up) > before)
+        g_string_append_printf(renderer->notes, "there is no %s '%s'\n",
+                               section_words[section->kind], section->name);
+    return members;
+}
+
+static bool render_field(struct renderer *renderer, const struct piece *field, struct scope scope)
+{
+    if (scope.service != NULL && strcmp(field->text, "service") == 0) {
+        g_string_append(renderer->text, scope.service);
+        return true;
+    }
+    g_autofree char *value = value_of(scope.member, field->text);
+    if (value != NULL ? !is_word(value) : field->fallback == NULL) {
+        g_string_append_printf(
+            renderer->notes, "'%s' is left out: its %s is %s\n", scope.member->name, field->text,
+            value == NULL ? "missing" : "not one word of letters, digits and " SAFE_MARKS);
+        return false;
+    }
+    g_string_append(renderer->text, value != NULL ? value : field->fallback);
+    return true;
+}
+
+static bool render_section(struct renderer *renderer, const struct section *section,
+                           const char *service);
+
+/* Returns false if the member or service in `scope` has to be left out. `pieces` may be NULL. */
+static bool render_part(struct renderer *renderer, const GArray *pieces, struct scope scope)
+{
+    for (guint i = 0; pieces != NULL && i < pieces->len; i++) {
+        const struct piece *piece = &g_array_index(pieces, struct piece, i);
+        if (piece->kind == TEXT) g_string_append(renderer->text, piece->text);
+        if (piece->kind == FIELD && !render_field(renderer, piece, scope)) return false;
+        if (piece->kind == SECTION && !render_section(renderer, piece->section, scope.service) &&
+            piece->section->kind == SECTION_MEMBERS)
             return false;
-        }
-        g_string_append(text, value != NULL ? value : own);
     }
     return true;
+}
+
+/* Returns false if it has neither an item nor an {{else}}. */
+static bool render_section(struct renderer *renderer, const struct section *section,
+                           const char *service)
+{
+    /* Rendering goes on after items that are unknown, so that all are fetched at once. */
+    struct members items = find_items(renderer, section, service);
+    renderer->waits |= items.outcome == MEMBERS_UNKNOWN;
+    renderer->denied |= items.outcome == MEMBERS_DENIED;
+    bool any = false;
+    for (size_t i = 0; i < items.count; i++) {
+        struct scope scope = section->kind == SECTION_SERVICES
+                                 ? (struct scope){.service = items.ready[i]->name}
+                                 : (struct scope){service, items.ready[i]};
+        size_t before = renderer->text->len;
+        if (any) render_part(renderer, section->parts[PART_SEPARATOR], scope);
+        if (render_part(renderer, section->parts[PART_BODY], scope)) any = true;
+        else g_string_truncate(renderer->text, before);
+    }
+    if (!any) render_part(renderer, section->parts[PART_ELSE], (struct scope){.service = service});
+    return any || section->parts[PART_ELSE] != NULL;
 }
 
 enum template_outcome template_render(const struct text_template *parsed,
                                       const struct members_source *source, GString *text,
                                       GString *notes)
 {
-    bool copies = true, any = false, waits = false, denied = false;
-    for (guint i = 0; i < parsed->pieces->len; i++) {
-        const struct piece *piece = &g_array_index(parsed->pieces, struct piece, i);
-        if (piece->kind == TEXT && copies) g_string_append(text, piece->text);
-        if (piece->kind == ELSE) copies = !any;
-        if (piece->kind == CLOSE) copies = true;
-        if (piece->kind != OPEN) continue;
-        /* It goes on after one that is unknown, so that all are fetched at once. */
-        struct members members = source->find(piece->of, piece->text, source->data);
-        waits |= members.outcome == MEMBERS_UNKNOWN;
-        denied |= members.outcome == MEMBERS_DENIED;
-        copies = any = false;
-        for (size_t k = 0; k < members.count; k++)
-            any |= render_member(piece + 1, members.ready[k], text, notes);
-    }
-    return denied ? TEMPLATE_DENIED : waits ? TEMPLATE_WAITS : TEMPLATE_RENDERED;
+    g_autoptr(GHashTable) looked_up = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    struct renderer renderer = {source, text, notes, .looked_up = looked_up};
+    render_part(&renderer, parsed->top->parts[PART_BODY], (struct scope){.service = NULL});
+    if (renderer.too_many) return TEMPLATE_TOO_MANY;
+    return renderer.denied ? TEMPLATE_DENIED : renderer.waits ? TEMPLATE_WAITS : TEMPLATE_RENDERED;
 }

@@ -1,11 +1,14 @@
 """brood dns, as dig sees it, and brood template: over TLS with a token that only reads, and while
 the servers are away."""
 
+import os
 import pathlib
 import re
+import signal
 import socket
 import struct
 import subprocess
+import sys
 import time
 
 from harness import call, expect, expect_equal, scenario, wait_until
@@ -69,7 +72,7 @@ class Resolver:
         expect(re.search(pattern, said, re.S), f"{question}: no /{pattern}/ in {said}")
 
 
-def query(number, name, flags=0):
+def query(number, name, flags=0x0100):  # recursion desired
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     return struct.pack("!6H", number, flags, 1, 0, 0, 0) + labels + b"\0\0\1\0\1"
 
@@ -98,7 +101,7 @@ def check_transport(resolver):
         )
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(20)
-        for number in range(530):
+        for number in range(180):  # three watches each, and it has room for 512
             udp.sendto(query(number, f"x{number}.name.brood"), resolver.address)
             expect_equal(udp.recv(512)[3] & 15, 3, "NXDOMAIN for more names than it can follow")
 
@@ -114,7 +117,8 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     )
     for name, address in (
         ("six", "2001:db8::1"),
-        ("outside", "db.example.com"),
+        ("outside", "localhost"),
+        ("alias", "outside.brood"),
         ("a.b", "192.0.2.1"),
     ):
         cluster.api(
@@ -137,10 +141,11 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
         ("web-0.name.brood +tcp", ["127.0.0.1"]),
         ("a.b.brood", ["192.0.2.1"]),
         ("six.brood AAAA", ["2001:db8::1"]),
-        ("outside.brood", ["db.example.com."]),
+        ("outside.brood", ["127.0.0.1"]),
+        ("alias.brood", ["127.0.0.1"]),
         ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")),
         ("_http._tcp.web.name.brood SRV", services("web-0", "web-1")),
-        ("outside.brood SRV", ["1 1 5432 db.example.com."]),
+        ("outside.brood SRV", ["1 1 5432 outside.name.brood."]),
     ):
         expect_equal(resolver.records(question), wanted, question)
     empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
@@ -278,6 +283,34 @@ def dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start_firs
     expect_equal(gaps, [], "names that had no address for a moment")
 
 
+ANNOUNCER = """
+import os, signal, socket
+def notify(text):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as to:
+        to.sendto(text, "\\0" + os.environ["NOTIFY_SOCKET"][1:])
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+for text in (b"READY=1", b"STOPPING=1"):
+    notify(text)
+    signal.sigwait([signal.SIGUSR1])
+"""
+
+
+@scenario(closed=True, servers=1, agents=1, lease_ms=30000)
+def a_child_that_announces_its_stop_leaves_dns_and_its_srv_target_stays(cluster):
+    command = [sys.executable, "-c", ANNOUNCER]
+    cluster.apply([replicas("web", 1, command=command, ready={"type": "notify"})])
+    pid = cluster.wait_all_running(1)[0]["pid"]
+    resolver = Resolver(cluster, cluster.port + 53)
+    expect_equal(resolver.records("web.brood"), ["127.0.0.1"], "while it runs")
+    os.kill(pid, signal.SIGUSR1)
+    wait_until("it has left", lambda: not resolver.records("web.brood"), 20 * cluster.slow)
+    expect("STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason")
+    expect_equal(resolver.records("web-0.brood"), [], "its own name")
+    expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "the target")
+    os.kill(pid, signal.SIGUSR1)
+    wait_until("its successor is there", lambda: resolver.records("web.brood"), 20 * cluster.slow)
+
+
 TEMPLATE = """{{{{
   {{#group web}}
 {{name}}@{{ node }} {{meta.weight|1}}
@@ -383,3 +416,47 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
     cluster.api("DELETE", "/v1/services/web", status=202)
     told("nobody")
     expect_equal(writer.stop(), 0, "its exit code")
+
+
+@scenario(closed=True, servers=1, agents=1, lease_ms=30000)
+def a_template_is_checked_written_through_a_link_and_read_again_on_sighup(cluster):
+    source, link, file, runs = (
+        pathlib.Path(cluster.directory, name) for name in ("in", "link", "out", "runs")
+    )
+    link.symlink_to("out")
+    check = ("--check", "grep -qv refused")
+
+    def once(text, *options):
+        source.write_text(text)
+        return cluster.run("template", str(source), str(link), "--once", *options)
+
+    done = once("good{{#group wbe}}{{/group}}", *check)
+    expect(done.returncode == 0 and "there is no group 'wbe'" in done.stderr, done.stderr)
+    done = once("refused", *check, "--", "touch", str(runs))
+    expect_equal((done.returncode, file.read_text(), runs.exists()), (1, "good", False), "refused")
+    expect_equal(once("good", "--", "false").returncode, 1, "the command runs without a change")
+    expect_equal(once("good", "--check", "false").returncode, 1, "and so does the check")
+    expect_equal(cluster.run("template", str(file), str(link)).returncode, 2, "its own template")
+
+    def written(text):
+        wait_until(f"it writes {text}", lambda: file.read_text() == text, 20 * cluster.slow)
+
+    def hang_up(text, logged):
+        source.write_text(text)
+        writer.process.send_signal(signal.SIGHUP)
+        wait_until(f"it logs {logged}", lambda: logged in writer.log_text(), 20 * cluster.slow)
+
+    source.write_text("{{#services}}{{#members}}{{name}}{{/members}}{{separator}},{{/services}}.")
+    writer = reader(cluster, "template", "template", source, link, "--interval", "50ms", *check)
+    written(".")
+    hang_up("{{#services}}", "keeping the previous template")
+    cluster.apply([replicas("api", 1), replicas("web", 1)])
+    written("api-0,web-0.")
+    hang_up("refused", "is unchanged")
+    expect_equal(file.read_text(), "api-0,web-0.", "the file after a failed check")
+    hang_up("{{#services}}{{service}} {{/services}}", "again")
+    cluster.api("DELETE", "/v1/services/api", status=202)
+    written("web ")
+    expect_equal(writer.stop(), 0, "its exit code")
+    expect(link.is_symlink(), "the link is kept")
+    expect_equal(list(file.parent.glob("*.part-*")), [], "temporary files")
