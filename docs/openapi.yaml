@@ -3547,7 +3547,7 @@ components:
       allOf: [{"$ref": "#/components/schemas/LogLimits"}]
     Child:
       type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision", "run", "failed_run", "succeeded_at"]
+      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision", "run", "failed_run", "succeeded_at", "schedule"]
       properties:
         name: {"type": "string", "description": "The same as spec.name"}
         meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
@@ -3714,7 +3714,7 @@ components:
         maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Begins a maintenance window of this length now, in place of any other; 0 ends it"}
     Placing:
       type: object
-      required: ["name", "node", "reason", "nodes"]
+      required: ["name", "node", "reason", "nodes", "warnings"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "description": "The child’s current node", "nullable": true}
@@ -3724,6 +3724,7 @@ components:
           type: array
           items:
             type: object
+            required: ["node", "fits", "reason", "children", "preferred", "chosen", "penalty"]
             properties:
               node: {"type": "string"}
               fits: {"type": "boolean"}
@@ -3858,8 +3859,8 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about it"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that it is about"}, "node": {"type": "string", "nullable": true, "description": "The node that it is about"}}}}
-        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "Always null, like `server` and `node`"}, "server": {"type": "integer", "format": "int64", "nullable": true}, "node": {"type": "string", "nullable": true}}}}
+        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about it"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that it is about"}, "node": {"type": "string", "nullable": true, "description": "The node that it is about"}}}}
+        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "Always null, like `server` and `node`"}, "server": {"type": "integer", "format": "int64", "nullable": true}, "node": {"type": "string", "nullable": true}}}}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "required": ["duration_ms", "ends_at"], "properties": {"duration_ms": {"type": "integer", "format": "int64"}, "ends_at": {"type": "string", "format": "date-time"}}}
         witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}
@@ -3869,12 +3870,13 @@ components:
           type: object
           nullable: true
           description: "What the cluster can survive in its present condition; null from a server that does not lead"
+          required: ["server_failures", "survives_outage", "shares_machines", "nodes_at_risk", "at_risk", "detail"]
           properties:
             server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum"}
             survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses"}
             shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that ends the quorum can also stop the children of the remaining nodes"}
             nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage"}
-            at_risk: {"type": "array", "maxItems": 20, "description": "The first of them", "items": {"type": "object", "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "Those that are down, or that it cannot reach", "items": {"type": "string"}}}}}
+            at_risk: {"type": "array", "maxItems": 20, "description": "The first of them", "items": {"type": "object", "required": ["name", "cause", "witnesses"], "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "Those that are down, or that it cannot reach", "items": {"type": "string"}}}}}
             detail: {"type": "string", "description": "A human-readable summary"}
     Self:
       type: object
@@ -4074,7 +4076,7 @@ components:
         index: {"type": "integer", "format": "int64"}
     PlanStep:
       type: object
-      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "service", "count", "previous_count"]
+      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "service", "count", "previous_count", "warnings"]
       properties:
         name: {"type": "string"}
         diff: {"type": "array", "items": {"type": "object", "required": ["field", "from", "to"], "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}
@@ -4142,7 +4144,7 @@ components:
     Generation:
       type: object
       description: "A spec that a child has or had, or a revision of a service"
-      required: ["generation", "spec"]
+      required: ["generation", "spec", "ran_well", "returns_to", "at", "deployment"]
       properties:
         generation: {"type": "integer", "format": "int64"}
         ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it"}
@@ -4152,7 +4154,7 @@ components:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
     Run:
       type: object
-      required: ["number", "state", "reason", "create_index", "attempts"]
+      required: ["number", "state", "reason", "create_index", "attempts", "due_at", "due_count", "last_due_at", "generation", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "From 1, for each child"}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
@@ -4215,13 +4217,13 @@ components:
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildUsage"}, "description": "Sorted by node, and then by name"}
     RunList:
       type: object
-      required: ["items"]
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Run"}}
         next_cursor: {"type": "string", "nullable": true}
     GenerationList:
       type: object
-      required: ["items"]
+      required: ["items", "next_cursor"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Generation"}}
         next_cursor: {"type": "string", "nullable": true}
@@ -4351,6 +4353,7 @@ components:
         request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it"}
     LeaseGrant:
       type: object
+      required: ["duration_ms", "terms", "term", "stamp_ms", "assignments_index", "leader", "servers"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent"}
         terms: {"$ref": "#/components/schemas/LeaseTerms"}
