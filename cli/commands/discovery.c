@@ -5,6 +5,7 @@
 #include "base/files/new_file.h"
 #include "base/log/log.h"
 #include "cli/command.h"
+#include "cli/foreground.h"
 #include "discovery/decide/template.h"
 #include "discovery/dns_server.h"
 #include "libbrood/brood.h"
@@ -19,7 +20,6 @@
 #define LISTEN_DEFAULT "127.0.0.1:4753"
 #define RETRY_FIRST_MS 1000
 #define RETRY_MAX_MS 30000
-#define FOR_EVER (-1)
 #define RENDER_PAUSE_MAX_MS (VIEW_IDLE_MS / 2) /* rendering keeps the watches in use */
 #define LINKS_MAX 40                           /* as in the kernel */
 #define TOO_MANY                                                                                   \
@@ -34,52 +34,11 @@ static struct {
 } options = {
     .ttl_ms = -1, .max_stale_ms = MAX_STALE_DEFAULT_MS, .interval_ms = 1000, .timeout_ms = 30000};
 
-/* Static, because the loop closes them after the command has returned. */
-static uv_signal_t terminate, interrupt, hangup;
-static uv_timer_t limit;
-static bool is_stopping;
-
-static void on_stop_signal(uv_signal_t *handle, int number)
-{
-    (void)handle;
-    (void)number;
-    is_stopping = true;
-}
-
 static struct view_options service_begin(struct api *api)
 {
-    struct view_options servers = {
+    foreground_begin(api_loop(api));
+    return (struct view_options){
         .loop = api_loop(api), .client = api_client(api), .endpoints = api_endpoints(api)};
-    signal(SIGPIPE, SIG_IGN);
-    uv_timer_init(servers.loop, &limit);
-    uv_signal_init(servers.loop, &terminate);
-    uv_signal_init(servers.loop, &interrupt);
-    uv_signal_start(&terminate, on_stop_signal, SIGTERM);
-    uv_signal_start(&interrupt, on_stop_signal, SIGINT);
-    return servers;
-}
-
-static void service_end(void)
-{
-    uv_close((uv_handle_t *)&limit, NULL);
-    uv_close((uv_handle_t *)&terminate, NULL);
-    uv_close((uv_handle_t *)&interrupt, NULL);
-}
-
-static void on_limit(uv_timer_t *timer)
-{
-    uv_stop(timer->loop);
-}
-
-/* Runs the loop until `*happened`, the time limit or a stop signal. Returns `*happened`. */
-static bool await(const bool *happened, int64_t limit_ms)
-{
-    uv_update_time(limit.loop);
-    uv_timer_start(&limit, on_limit, limit_ms == FOR_EVER ? INT64_MAX : (uint64_t)limit_ms, 0);
-    while (!*happened && !is_stopping && uv_is_active((uv_handle_t *)&limit))
-        uv_run(limit.loop, UV_RUN_ONCE);
-    uv_timer_stop(&limit);
-    return *happened;
 }
 
 /* ---------------------------------------------------------------- dns */
@@ -105,10 +64,10 @@ static int run_dns(const struct invocation *call)
     if (server != NULL) {
         g_message("serving .brood on %s", listen);
         brood_notify("READY=1");
-        await(&is_stopping, FOR_EVER);
+        foreground_sleep(FOREGROUND_NO_LIMIT);
         dns_server_close(server);
     }
-    service_end();
+    foreground_end();
     return error == NULL ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);
 }
 
@@ -224,46 +183,10 @@ static bool send_signal(const struct writer *writer, GError **error)
            fail_errno(error, "signal the process in", options.pid_file);
 }
 
-struct command_run {
-    uv_process_t process;
-    bool ended, succeeded;
-};
-
-static void on_command_end(uv_process_t *process, int64_t status, int signal)
+static bool run_program(char **command, GError **error)
 {
-    struct command_run *run = process->data;
-    run->ended = true;
-    run->succeeded = status == 0 && signal == 0;
-}
-
-static void on_command_closed(uv_handle_t *process)
-{
-    g_free(process->data);
-}
-
-static bool run_program(char **arguments, GError **error)
-{
-    uv_stdio_container_t streams[] = {{.flags = UV_IGNORE},
-                                      {UV_INHERIT_FD, .data.fd = STDOUT_FILENO},
-                                      {UV_INHERIT_FD, .data.fd = STDERR_FILENO}};
-    const uv_process_options_t spawn = {.exit_cb = on_command_end,
-                                        .file = arguments[0],
-                                        .args = arguments,
-                                        .flags = UV_PROCESS_DETACHED, /* a group, to kill */
-                                        .stdio = streams,
-                                        .stdio_count = G_N_ELEMENTS(streams)};
-    struct command_run *run = g_new0(struct command_run, 1);
-    run->process.data = run;
-    int code = uv_spawn(limit.loop, &run->process, &spawn);
-    const char *why = code != 0 ? uv_strerror(code) : "it failed";
-    if (code == 0 && !await(&run->ended, options.timeout_ms)) {
-        why = "it did not end in time, and was killed";
-        kill(-run->process.pid, SIGKILL);
-        await(&run->ended, FOR_EVER);
-    }
-    if (!run->succeeded) error_set(error, ERROR_FAILED, "run '%s': %s", spawn.file, why);
-    uv_close((uv_handle_t *)&run->process, on_command_closed);
-    return run->succeeded;
+    return foreground_run(
+        &(struct foreground_program){.command = command, .timeout_ms = options.timeout_ms}, error);
 }
 
 static bool passes_check(const struct writer *writer, const char *candidate, GError **error)
@@ -336,7 +259,7 @@ static int write_once(struct writer *writer)
     enum template_outcome outcome;
     while ((outcome = render(writer)) == TEMPLATE_WAITS) {
         int64_t left_ms = until_ms - monotonic_ms();
-        if (left_ms <= 0 || !await(&writer->updated, left_ms))
+        if (left_ms <= 0 || !foreground_await(&writer->updated, left_ms))
             return command_fail(EXIT_NO_SERVER, "nothing is written: the members are not known");
     }
     if (outcome == TEMPLATE_TOO_MANY) return EXIT_FAILED; /* render has said why */
@@ -356,33 +279,34 @@ static bool bring_up_to_date(struct writer *writer, GError **error)
     return notify_reader(writer, error);
 }
 
-static int keep_writing(struct writer *writer)
+static int keep_writing(struct writer *writer, uv_loop_t *loop)
 {
+    static uv_signal_t hangup; /* the loop closes it after the command has returned */
     g_autoptr(GString) failed = g_string_new(NULL); /* the text of the last failure */
     int64_t pause_ms = 0, retry_ms = 0;
     log_start("template");
-    uv_signal_init(limit.loop, &hangup);
+    uv_signal_init(loop, &hangup);
     hangup.data = writer;
     uv_signal_start(&hangup, on_hangup, SIGHUP);
-    while (!is_stopping) {
+    while (!foreground_is_stopping()) {
         g_autoptr(GError) error = NULL;
         int64_t left_ms = retry_ms - monotonic_ms();
         if (writer->must_reread) reread_template(writer);
         if (render(writer) != TEMPLATE_RENDERED) {
-            await(&writer->updated, RENDER_PAUSE_MAX_MS);
+            foreground_await(&writer->updated, RENDER_PAUSE_MAX_MS);
         } else if (left_ms > 0 && g_string_equal(failed, writer->text)) {
-            await(&writer->updated, left_ms);
+            foreground_await(&writer->updated, left_ms);
         } else if (bring_up_to_date(writer, &error)) {
             pause_ms = retry_ms = 0;
-            await(&is_stopping, options.interval_ms);
+            foreground_sleep(options.interval_ms);
         } else if (error == NULL) {
-            await(&writer->updated, RENDER_PAUSE_MAX_MS);
+            foreground_await(&writer->updated, RENDER_PAUSE_MAX_MS);
         } else {
             pause_ms = CLAMP(2 * pause_ms, RETRY_FIRST_MS, RETRY_MAX_MS);
             retry_ms = monotonic_ms() + pause_ms;
             g_string_assign(failed, writer->text->str);
             g_warning("%s; trying again", error->message);
-            await(&is_stopping, options.interval_ms);
+            foreground_sleep(options.interval_ms);
         }
     }
     uv_close((uv_handle_t *)&hangup, NULL);
@@ -437,11 +361,11 @@ static int run_template(const struct invocation *call)
     writer.source = view_source(view);
     writer.text = g_string_new(NULL);
     writer.notes = g_string_new(NULL);
-    exit_code = is_once ? write_once(&writer) : keep_writing(&writer);
+    exit_code = is_once ? write_once(&writer) : keep_writing(&writer, servers.loop);
     g_string_free(writer.text, TRUE);
     g_string_free(writer.notes, TRUE);
     view_close(view);
-    service_end();
+    foreground_end();
     template_free(writer.parsed);
     g_strfreev(writer.check);
     return exit_code;
