@@ -1166,6 +1166,10 @@ paths:
           in: query
           description: "Prefix each line, before any timestamp, with its position: the epoch, a dot, and the millisecond at which the line ended, as in `812.1732304929123`"
           schema: {"type": "boolean"}
+        - name: incarnations
+          in: query
+          description: "Prefix each line, before any position or timestamp, with the process that wrote it: the epoch, a dot, and the incarnation, as in `812.2`"
+          schema: {"type": "boolean"}
         - name: from
           in: query
           description: "Resume an interrupted response from this position. Lines at that position may be repeated"

@@ -69,7 +69,7 @@ const struct route routes[] = {
     ROUTE(POST, CHILD "/dismiss", OPERATE, CHILD, .where = ON_LEADER, .handle = children_dismiss),
     ROUTE(GET, CHILD "/logs", READ, CHILD, .where = HERE, .handle = logs_get,
           .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions",
-                         "until_end", "from"}),
+                         "incarnations", "until_end", "from"}),
     ROUTE(GET, CHILD "/generations", READ, CHILD, .where = ON_LEADER_OR_STALE,
           .handle = generations_get, .interest = child_interest, .parameters = {"generation"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = children_events,

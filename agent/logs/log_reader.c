@@ -85,6 +85,10 @@ static void show_text(struct log_reader *reader, int stream)
     struct open_line *line = &reader->lines[stream];
     if (reader->within != stream) {
         if (reader->within != NO_STREAM) g_string_append_c(reader->ready, '\n');
+        if (reader->options.incarnations) {
+            g_string_append_printf(reader->ready, "%" G_GUINT64_FORMAT ".%u ", line->first.epoch,
+                                   line->first.incarnation);
+        }
         if (reader->options.positions) {
             g_string_append_printf(reader->ready, "%" G_GUINT64_FORMAT ".%" G_GUINT64_FORMAT " ",
                                    line->first.epoch, reader->last_ms);

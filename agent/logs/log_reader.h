@@ -9,10 +9,11 @@
 
 struct log_reader_options {
     struct log_filter filter;
-    bool follow;      /* otherwise it stops where the files ended when it was opened */
-    bool timestamps;  /* before each line, as RFC 3339 has them */
-    bool positions;   /* before that: "EPOCH.MS ", its epoch and when the line ended */
-    uint64_t from_ms; /* only lines that ended then or later; 0: all */
+    bool follow;       /* otherwise it stops where the files ended when it was opened */
+    bool timestamps;   /* before each line, as RFC 3339 has them */
+    bool positions;    /* before that: "EPOCH.MS ", its epoch and when the line ended */
+    bool incarnations; /* before both: "EPOCH.INCARNATION ", the process that wrote it */
+    uint64_t from_ms;  /* only lines that ended then or later; 0: all */
 };
 
 struct log_reader;

@@ -81,6 +81,7 @@ bool log_request_parse(struct MHD_Connection *connection, struct log_request_que
     query->options.follow = flag(connection, "follow");
     query->options.timestamps = flag(connection, "timestamps");
     query->options.positions = flag(connection, "positions");
+    query->options.incarnations = flag(connection, "incarnations");
     return true;
 }
 

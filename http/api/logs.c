@@ -36,7 +36,7 @@ struct log_stream {
     bool follows;
     bool follows_epochs; /* follows from epoch to epoch */
     bool until_end;      /* … until the child has completed or failed */
-    bool timestamps, positions;
+    bool timestamps, positions, incarnations;
     const char *keep_alive;  /* what the client ignores between two lines; NULL: nothing */
     uint64_t keep_alive_ms;  /* when it is sent next */
     uint64_t created, epoch; /* which child, and what has been requested of it */
@@ -266,10 +266,11 @@ static enum log_next find_next_epoch(struct request *request, struct log_stream 
         g_free(log->path);
         log->node = g_strdup(next.node);
         log->path = g_strdup_printf("/v1/children/%s/logs?stream=%s&tail=%d"
-                                    "&epoch=%" G_GUINT64_FORMAT "&follow%s%s",
+                                    "&epoch=%" G_GUINT64_FORMAT "&follow%s%s%s",
                                     name, parameter_stream(request), TAIL_ALL, next.epoch,
                                     log->timestamps ? "&timestamps" : "",
-                                    log->positions ? "&positions" : "");
+                                    log->positions ? "&positions" : "",
+                                    log->incarnations ? "&incarnations" : "");
     }
     request->waiter.after = state_revision(state);
     shared_state_done(request->thread->plane->state);
@@ -361,7 +362,7 @@ static void free_log(void *data)
 
 struct log_query {
     uint64_t tail, epoch;
-    bool follow, until_end, timestamps, positions;
+    bool follow, until_end, timestamps, positions, incarnations;
     uint64_t from_epoch, from_ms; /* the position to resume at; 0: none */
 };
 
@@ -395,6 +396,7 @@ static bool parse(const struct request *request, struct log_query *query, struct
            target_flag(&request->target, "until_end", &query->until_end, fault) &&
            target_flag(&request->target, "timestamps", &query->timestamps, fault) &&
            target_flag(&request->target, "positions", &query->positions, fault) &&
+           target_flag(&request->target, "incarnations", &query->incarnations, fault) &&
            parse_position(request_parameter(request, "from"), query, fault);
 }
 
@@ -418,6 +420,7 @@ static char *first_path(const struct request *request, const struct log_query *q
     if (query->follow) g_string_append(path, "&follow");
     if (query->timestamps) g_string_append(path, "&timestamps");
     if (query->positions) g_string_append(path, "&positions");
+    if (query->incarnations) g_string_append(path, "&incarnations");
     return g_string_free(path, FALSE);
 }
 
@@ -481,9 +484,11 @@ void logs_get(struct request *request)
     log->until_end = query.until_end;
     log->timestamps = query.timestamps;
     log->positions = query.positions;
+    log->incarnations = query.incarnations;
     if (log->sse) log->keep_alive = ": still here\n\n";
-    else if (query.positions && request_header(request, "X-Brood-Keep-Alive") != NULL)
-        log->keep_alive = "\n"; /* every line of output begins with its position */
+    else if ((query.positions || query.incarnations) &&
+             request_header(request, "X-Brood-Keep-Alive") != NULL)
+        log->keep_alive = "\n"; /* every line of output has a prefix */
     request_set_data(request, log, free_log);
     request->waited = request->endless = true;
     request_first_output(request, &query, log);

@@ -208,6 +208,16 @@ START_TEST(each_line_can_have_its_time)
 }
 END_TEST
 
+START_TEST(each_line_can_name_its_process)
+{
+    write_text(out_fd, "one\n");
+    struct log_reader *reader =
+        open_reader((struct log_reader_options){.filter = both, .incarnations = true}, 100);
+    expect_text(reader, "5.1 one\n");
+    log_reader_free(reader);
+}
+END_TEST
+
 static char *newest_file(void)
 {
     return g_build_filename(directory, "web", LOG_FILE_NAME, NULL);
@@ -632,6 +642,7 @@ Suite *suite_logs(void)
     tcase_add_test(files, each_process_begins_with_a_line_of_its_own);
     tcase_add_test(files, who_does_not_follow_comes_to_an_end);
     tcase_add_test(files, each_line_can_have_its_time);
+    tcase_add_test(files, each_line_can_name_its_process);
     tcase_add_test(files, a_file_that_was_moved_or_removed_is_made_anew);
     tcase_add_test(files, a_file_that_was_cut_has_less_to_say);
     tcase_add_test(files, what_the_disk_refuses_is_counted_where_it_is_missing);
