@@ -24,6 +24,11 @@ async function problemOf(response) {
 
 export async function errorOf(response) {
   const problem = await problemOf(response);
+  // Every error of brood has a problem document, so this one is from a reverse proxy.
+  if (!problem?.code && response.status >= 502) {
+    return new ApiError(
+        `the proxy in front of the server responded with ${response.status}`, {code: 'unreachable'});
+  }
   const message = problem?.detail || problem?.title || `the server answered ${response.status}`;
   return new ApiError(message, {status: response.status, code: problem?.code ?? '', problem});
 }
@@ -35,6 +40,13 @@ export async function send(path, {timeoutMs, ...options}) {
   const response = await fetch(path, {...options, headers, signal, cache: 'no-store'});
   if (response.status === 401) signOut((await errorOf(response.clone())).message);
   return response;
+}
+
+// The body of a response that is not one JSON document.
+export async function readText(path) {
+  const response = await send(path, {timeoutMs: 15000});
+  if (!response.ok) throw await errorOf(response);
+  return response.text();
 }
 
 // Calls `each({id, data})` for each server-sent event, until the response ends. EventSource cannot

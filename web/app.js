@@ -4,24 +4,26 @@ import {may} from './access.js';
 import {act, childPath, nodePath, remove} from './api.js';
 import {ChildDrawer} from './child.js';
 import {ChildrenTable, commandLine} from './children.js';
-import {ClusterView} from './cluster.js';
+import {ClusterView, updateList} from './cluster.js';
 import {DeploymentsView} from './deployments.js';
 import {confirmAction, toast} from './dialogs.js';
-import {element, formatDuration, formatNumber, plural, serverNow, serviceAddress, setText} from './format.js';
-import {findProblems, healthOf, nodesFact} from './problems.js';
+import {EventsView} from './events.js';
+import {childAddress, clockTime, element, formatDuration, formatNumber, plural, serverNow, setText} from './format.js';
+import {drawJobs, tickJobs} from './jobs.js';
+import {NodeDrawer} from './node.js';
+import {countOf, findProblems, healthOf, nodesFact} from './problems.js';
 import {ServicesView} from './services.js';
 import {Store} from './store.js';
 
 const problems_shown = 8;
 const store = new Store();
-const seenProblems = new Map();
 let allProblems = false;
 let newestEvent = null;
 let filtersHash = '#/children';
 
 const table = new ChildrenTable(store, {
   open: (name) => {
-    location.hash = `#/child/${encodeURIComponent(name)}`;
+    location.hash = childAddress(name);
   },
   filtersChanged: (filters) => {
     const query = new URLSearchParams(Object
@@ -36,29 +38,38 @@ const table = new ChildrenTable(store, {
                       .toString();
     filtersHash = `#/children${query ? `?${query}` : ''}`;
     if (!drawer.isOpen) history.replaceState(null, '', filtersHash);
-    services.select(filters.service);
+    selectService(filters.service);
   },
 });
-const cluster = new ClusterView(store, {drain, undrain, commandLine});
+const cluster = new ClusterView(store, {node: nodeAction, commandLine});
+const events = new EventsView(store);
 const deployments = new DeploymentsView(perform);
 const services = new ServicesView(store, perform);
-const drawer = new ChildDrawer(store, {
-  child: childAction,
-  closeDrawer: () => {
-    location.hash = filtersHash;
-  }
-});
+const closeDrawer = () => {
+  location.hash = behindDrawer();
+};
+const drawers = {
+  child: new ChildDrawer(store, {child: childAction, closeDrawer}),
+  node: new NodeDrawer(store, {node: nodeAction, closeDrawer}),
+};
+let drawer = drawers.child; // the one that is open, if any is
 
 // ---- the address bar: #/children?q=…&state=…&node=…&supervisor=…&service=…, #/nodes, #/servers,
-// #/events, #/child/NAME[/TAB]
+// #/events, #/child/NAME[/TAB], #/node/NAME[/TAB]
+
+function behindDrawer() {
+  const {view} = document.body.dataset;
+  return view === 'children' ? filtersHash : `#/${view}`;
+}
 
 function followAddress() {
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
   const [place, name, tab] = path.split('/');
-  if (place === 'child' && name) {
-    const child = decode(name);
-    drawer.open(child, tab ?? 'overview');
-    table.selectName(child);
+  if (Object.hasOwn(drawers, place) && name) {
+    if (drawer !== drawers[place]) drawer.close();
+    drawer = drawers[place];
+    drawer.open(decode(name), tab);
+    if (place === 'child') table.selectName(drawer.name);
     return;
   }
   drawer.close();
@@ -77,9 +88,14 @@ function followAddress() {
       supervisor: wanted.get('supervisor') ?? '',
       service: wanted.get('service') ?? ''
     });
-    services.select(table.filters.service);
+    selectService(table.filters.service);
     filtersHash = `#/children${query ? `?${query}` : ''}`;
   }
+}
+
+function selectService(name) {
+  services.select(name);
+  drawJobs(store, name !== '');
 }
 
 function decode(text) {
@@ -165,23 +181,45 @@ async function childAction(kind, name) {
   if (await perform(request, done)) store.touchChild(name);
 }
 
-async function drain(node) {
-  const count = plural(node.children ?? 0, 'child', 'children');
-  if (!(await confirmAction({
-        title: `Drain ${node.name}?`,
-        confirm: 'Drain',
-        danger: true,
-        text: `Its ${count} are stopped here and started on other nodes. ` +
-            'Running jobs are left to finish. It takes no children until it is undrained.'
-      })))
-    return;
-  if (await perform(() => act(`${nodePath(node.name)}/drain`), `${node.name} is draining.`))
-    store.touchNodes();
-}
+const node_actions = {
+  cordon: {done: 'takes no new children'},
+  uncordon: {done: 'takes children again'},
+  undrain: {done: 'takes children again'},
+  drain: {
+    done: 'is draining',
+    question: (node) => ({
+      title: `Drain ${node.name}?`,
+      confirm: 'Drain',
+      text: `Its ${plural(node.children ?? 0, 'child', 'children')} are stopped here and started ` +
+          'on other nodes. Running jobs are left to finish. It takes no children until it is ' +
+          'undrained.'
+    })
+  },
+  'confirm-dead': {
+    done: 'is taken for dead',
+    question: (node) => ({
+      title: `Is ${node.name} dead?`,
+      confirm: 'It is dead',
+      text: 'Say so only when the machine is off or none of its children lives. Its children are ' +
+          'started elsewhere at once; if one of them still ran there, its name would run twice.'
+    })
+  },
+  forget: {
+    done: 'is forgotten',
+    question: (node) => ({
+      title: `Forget ${node.name}?`,
+      confirm: 'Forget',
+      text: 'It leaves the list of nodes. An agent of this name may register again.'
+    })
+  },
+};
 
-async function undrain(name) {
-  if (await perform(() => act(`${nodePath(name)}/undrain`), `${name} takes children again.`))
-    store.touchNodes();
+async function nodeAction(kind, node) {
+  const {done, question} = node_actions[kind];
+  if (question && !(await confirmAction({...question(node), danger: true}))) return;
+  const path = nodePath(node.name);
+  const request = () => (kind === 'forget' ? remove(path) : act(`${path}/${kind}`));
+  if (await perform(request, `${node.name} ${done}.`)) store.touchNodes();
 }
 
 const problem_rights = {
@@ -191,7 +229,7 @@ const problem_rights = {
   rollback: 'deploy',
   promote: 'deploy',
   'confirm-dead': 'admin',
-  'forget-node': 'admin'
+  forget: 'admin'
 };
 
 // What a token's scope must cover; undefined for an action on the cluster.
@@ -212,17 +250,16 @@ async function problemAction(action) {
     case 'promote':
       await deployments.steer('promote', action.deployment);
       break;
-    case 'logs':
-      location.hash = `#/child/${encodeURIComponent(action.child)}/logs`;
+    case 'deployment':
+      deployments.reveal(action.deployment);
       break;
     case 'open':
-      location.hash = `#/child/${encodeURIComponent(action.child)}`;
-      break;
-    case 'filter':
-      location.hash = `#/children?state=${action.state}`;
+      location.hash = action.href;
       break;
     case 'undrain':
-      await undrain(action.node);
+    case 'confirm-dead':
+    case 'forget':
+      await nodeAction(action.kind, {name: action.node});
       break;
     case 'retry':
       store.touchNodes();
@@ -230,59 +267,22 @@ async function problemAction(action) {
     case 'reconnect':
       store.retryNow();
       break;
-    case 'copy':
-      await navigator.clipboard?.writeText(action.text)
-          .then(() => toast('Copied.'), () => toast(action.text));
-      if (!navigator.clipboard) toast(action.text);
-      break;
-    case 'confirm-dead':
-      if (await confirmAction({
-            title: `Is ${action.node} dead?`,
-            confirm: 'It is dead',
-            danger: true,
-            text:
-                'Say so only when the machine is off or none of its children lives. Its children are started elsewhere at once; ' +
-                'if one of them still ran there, its name would run twice.'
-          })) {
-        await perform(() => act(`${nodePath(action.node)}/confirm-dead`),
-            `${action.node} is taken for dead.`);
-        store.touchNodes();
-      }
-      break;
-    case 'forget-node':
-      if (await confirmAction({
-            title: `Forget ${action.node}?`,
-            confirm: 'Forget',
-            danger: true,
-            text: 'It leaves the list of nodes. An agent of this name may register again.'
-          })) {
-        await perform(() => remove(nodePath(action.node)), `${action.node} is forgotten.`);
-        store.touchNodes();
-      }
-      break;
   }
 }
 
 // ---- header and problems
 
 function drawProblems() {
-  const problems = findProblems(store, deployments.awaitingPromotion, seenProblems, serverNow());
-  const section = document.getElementById('problems');
-  section.hidden = problems.length === 0;
-  const total = problems.reduce((sum, one) => sum + (one.count ?? 1), 0);
-  setText(document.getElementById('count-problems'), formatNumber(total));
-  const shown = allProblems ? problems.slice(0, 100) : problems.slice(0, problems_shown);
-  const list = document.getElementById('problem-list');
-  const known = new Map([...list.children].map((item) => [item.dataset.key, item]));
-  let cursor = list.firstChild;
-  for (const problem of shown) {
-    const item = known.get(problem.key) ?? newProblem(problem);
-    known.delete(problem.key);
-    updateProblem(item, problem);
-    if (item === cursor) cursor = cursor.nextSibling;
-    else list.insertBefore(item, cursor);
-  }
-  for (const item of known.values()) item.remove();
+  const problems = findProblems(store, deployments.awaitingPromotion, serverNow());
+  document.getElementById('problems').hidden = problems.length === 0;
+  const [total, warnings] = ['bad', 'warn'].map((level) => countOf(problems, level));
+  setText(document.getElementById('problems-word'), total > 0 ? 'Problems' : 'Warnings');
+  setText(document.getElementById('count-problems'),
+      formatNumber(total || warnings) +
+          (total > 0 && warnings > 0 ? `, and ${plural(warnings, 'warning')}` : ''));
+  updateList(document.getElementById('problem-list'),
+      problems.slice(0, allProblems ? 100 : problems_shown), (problem) => problem.key, newProblem,
+      updateProblem);
   const more = document.getElementById('problems-more');
   more.hidden = problems.length <= problems_shown;
   setText(more,
@@ -290,14 +290,13 @@ function drawProblems() {
   drawHealth(problems, total);
 }
 
-function newProblem(problem) {
-  const href = problem.child ? `#/child/${encodeURIComponent(problem.child)}`
-                             : problem.service && serviceAddress(problem.service);
-  const title = element(href ? 'a' : 'span', {class: 'problem-title', href});
-  return element('li', {class: 'problem', 'data-key': problem.key},
+function newProblem({href}) {
+  return element('li', {class: 'problem'},
       element('span', {class: 'problem-mark', 'aria-hidden': 'true'}),
-      element('div', {class: 'problem-words'}, title, element('p', {class: 'problem-reason'})),
-      problem.action && element('button', {type: 'button', class: 'button small'}));
+      element('div', {class: 'problem-words'},
+          element(href ? 'a' : 'span', {class: 'problem-title', href}),
+          element('p', {class: 'problem-reason'}), element('p', {class: 'card-detail'})),
+      element('button', {type: 'button', class: 'button small'}));
 }
 
 function updateProblem(item, problem) {
@@ -307,8 +306,12 @@ function updateProblem(item, problem) {
   setText(item.querySelector('.problem-reason'),
       problem.reason +
           (wait > 500 ? `; starts again in ${formatDuration(Math.ceil(wait / 1000) * 1000)}` : ''));
+  setText(item.querySelector('.card-detail'), problem.advice ?? '');
   const button = item.querySelector('button');
-  if (!button || !problem.action) return;
+  if (!problem.action) {
+    button.hidden = true;
+    return;
+  }
   setText(button, problem.action.label);
   const right = problem_rights[problem.action.kind];
   button.hidden = right !== undefined && !may(right, targetOf(problem.action));
@@ -330,7 +333,7 @@ function drawHealth(problems, total) {
   let running = 0;
   for (const child of store.children.values())
     if (child.state === 'running') running += 1;
-  const facts = [
+  const facts = store.away ? [`last response at ${clockTime(store.heardAt)}`] : [
     leader ? `server ${leader} leads` : '',
     leader ? `${up}/${servers.length} servers up` : plural(servers.length, 'server'),
     nodesFact(store.nodes),
@@ -351,7 +354,7 @@ function drawConnection() {
   const {state, retryAt, since, why} = store.connection;
   const live = document.getElementById('live');
   live.dataset.state = state;
-  document.body.toggleAttribute('data-away', state === 'reconnecting');
+  document.body.toggleAttribute('data-away', store.away);
   const wait = Math.max(0, Math.ceil((retryAt - Date.now()) / 1000));
   const gone = formatDuration(Math.floor((Date.now() - since) / 1000) * 1000);
   const labels = {
@@ -377,7 +380,8 @@ document.addEventListener('keydown', (event) => {
     return;
   const search = document.getElementById('search');
   if (event.key === 'Escape') {
-    if (drawer.isOpen) location.hash = filtersHash;
+    if (event.target.matches('#drawer input[type=search]') && event.target.value) return;
+    if (drawer.isOpen) closeDrawer();
     else if (document.activeElement === search && search.value === '') search.blur();
     else if (document.activeElement === search) table.changeFilters({query: ''});
     return;
@@ -397,9 +401,7 @@ document.addEventListener('keydown', (event) => {
     event.preventDefault();
     const child = table.select(step);
     if (child && drawer.isOpen) {
-      history.replaceState(null, '',
-          `#/child/${encodeURIComponent(child.spec.name)}` +
-              (drawer.tab === 'overview' ? '' : `/${drawer.tab}`));
+      history.replaceState(null, '', childAddress(child.name, drawer.tab));
       followAddress();
     }
   } else if (event.key === 'Enter' && event.target === document.body && table.selected >= 0) {
@@ -410,9 +412,10 @@ document.addEventListener('keydown', (event) => {
 // ---- what is drawn when
 
 store.addEventListener('change', ({detail}) => {
-  const all = detail.has('cluster');
+  const all = detail.has('cluster') || detail.has('connection');
   if (detail.has('children') || all) {
     table.refresh();
+    drawJobs(store, table.filters.service !== '');
     drawer.refresh();
   }
   if (all) {
@@ -422,7 +425,7 @@ store.addEventListener('change', ({detail}) => {
   }
   if (detail.has('deployments')) deployments.refresh();
   if (detail.has('events')) {
-    cluster.drawEvents();
+    events.draw();
     const newEvents =
         store.events.slice(0, newestEvent ? Math.max(0, store.events.indexOf(newestEvent)) : 0);
     newestEvent = store.events[0] ?? null;
@@ -454,6 +457,7 @@ setInterval(() => {
   drawer.tick();
   deployments.tick();
   services.tick();
+  tickJobs();
   drawProblems();
   drawConnection();
 }, 1000);

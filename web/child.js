@@ -1,26 +1,21 @@
-// child.js — the drawer: everything about one child.
+// child.js — the page of one child.
 
 import {may} from './access.js';
 import {childPath, request} from './api.js';
-import {eventItem} from './cluster.js';
-import {commandText, describeExit, element, formatAge, formatDuration, formatNumber, serviceAddress, setText, stateElement, tickTimes, timeElement} from './format.js';
+import {Drawer, fieldItems, note} from './drawer.js';
+import {eventItem} from './events.js';
+import {childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, plural, serviceAddress, timeElement} from './format.js';
+import {describeSchedule} from './jobs.js';
 import {LogView} from './logs.js';
 import {describeRun, runList} from './runs.js';
+import {usageGraphs, watchUsage} from './usage.js';
 
-const tabs = [
-  {id: 'overview', label: 'Overview'},
-  {id: 'logs', label: 'Log'},
-  {id: 'runs', label: 'Runs'},
-  {id: 'timeline', label: 'Timeline'},
-  {id: 'spec', label: 'Spec'},
-];
+const tabs = {overview: 'Overview', logs: 'Log', runs: 'Runs', timeline: 'Timeline', spec: 'Spec'};
 
 function scheduleRows({spec, schedule}) {
   if (!schedule) return [];
-  const {cron, time_zone, every_ms} = spec.schedule;
-  const times = cron ? `${cron} in ${time_zone}` : `every ${formatDuration(every_ms)}`;
   return [
-    ['Schedule', schedule.paused ? `${times}, paused` : times],
+    ['Schedule', describeSchedule({spec, schedule})],
     ['Next due', schedule.error ?? timeElement(schedule.next_due_at)],
     ['Last due', timeElement(schedule.last_due_at)],
     [
@@ -30,188 +25,105 @@ function scheduleRows({spec, schedule}) {
   ];
 }
 
-export class ChildDrawer {
-  name = '';
-  tab = 'overview';
+function buttonsOf(child) {
+  const ended = ['stopped', 'completed', 'failed'].includes(child.state);
+  const stopped = child.desired === 'stopped';
+  return [
+    stopped || (ended && !child.schedule) ? ['start', 'Start'] : ['stop', 'Stop'],
+    child.schedule && !stopped ? ['trigger', 'Run now'] : null,
+    child.schedule && (child.schedule.paused ? ['resume', 'Resume'] : ['pause', 'Pause']),
+    ended || child.schedule ? null : ['restart', 'Restart'],
+    child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
+    ended || child.schedule || child.spec.placement?.same_node_as ? null : ['move', 'Move'],
+    child.failed_run ? ['dismiss', 'Dismiss failure'] : null,
+    child.spec.service ? null : ['remove', 'Remove'],
+  ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
+}
+
+export class ChildDrawer extends Drawer {
   #store;
-  #actions;
-  #drawer = document.getElementById('drawer');
-  #parts = {};
+  #perform;
   #logs = null;
+  #stopUsage = null; // while its usage is polled
+  #graphs = element('div', {class: 'graphs'});
   #drawn = null; // the child as it was last drawn
-  #gone = false;
-  #returnFocus = null;
 
+  // `actions.child(action, name)` performs what a button says.
   constructor(store, actions) {
+    super('child', tabs, actions.closeDrawer);
     this.#store = store;
-    this.#actions = actions;
+    this.#perform = actions.child;
   }
 
-  get isOpen() {
-    return this.name !== '';
-  }
-
-  open(name, tab) {
-    const known = tabs.some((one) => one.id === tab) ? tab : 'overview';
-    if (this.name === name && this.tab === known) return;
-    const again = this.name === name;
-    if (!this.isOpen) this.#returnFocus = document.activeElement;
-    const fresh = !this.isOpen;
-    this.name = name;
-    this.tab = known;
-    if (!again) {
-      this.#drawn = null;
-      this.#gone = false;
-      this.#build();
-      this.#store.touchChild(name);
-    }
-    this.#drawer.hidden = false;
-    document.body.toggleAttribute('data-drawer', true);
-    this.#showTab();
-    this.refresh();
-    if (fresh) this.#drawer.querySelector('#drawer-title').focus({preventScroll: true});
-  }
-
-  close() {
-    if (!this.isOpen) return;
-    this.name = '';
-    this.#logs?.close();
-    this.#logs = null;
-    this.#drawer.hidden = true;
-    this.#drawer.replaceChildren();
-    document.body.removeAttribute('data-drawer');
-    if (this.#returnFocus?.isConnected) this.#returnFocus.focus({preventScroll: true});
-    this.#returnFocus = null;
-  }
-
-  #build() {
-    this.#logs?.close();
-    this.#logs = null;
-    const path = `#/child/${encodeURIComponent(this.name)}`;
-    this.#parts = {
-      state: element('span', {class: 'drawer-state'}),
-      reason: element('p', {class: 'drawer-reason'}),
-      buttons: element('div', {class: 'drawer-buttons'}),
-      panel: element(
-          'div', {class: 'drawer-panel', id: 'drawer-panel', role: 'tabpanel', tabindex: '-1'}),
-      tabs: element('div', {class: 'tabs', role: 'tablist', 'aria-label': 'About the child'},
-          ...tabs.map((tab) => element('a', {
-            href: tab.id === 'overview' ? path : `${path}/${tab.id}`,
-            role: 'tab',
-            'data-tab': tab.id,
-            id: `tab-${tab.id}`,
-            'aria-controls': 'drawer-panel'
-          },
-                          tab.label))),
-    };
-    this.#drawer.replaceChildren(
-        element('header', {class: 'drawer-head'},
-            element('div', {class: 'drawer-line'},
-                element('h2', {id: 'drawer-title', tabindex: '-1'}, this.name), this.#parts.state,
-                element('button', {
-                  type: 'button',
-                  class: 'icon-button',
-                  'aria-label': 'Close',
-                  'aria-keyshortcuts': 'Escape',
-                  title: 'Close (Esc)',
-                  onclick: () => this.#actions.closeDrawer()
-                },
-                    '×')),
-            this.#parts.reason, this.#parts.buttons),
-        this.#parts.tabs, this.#parts.panel);
-    this.#parts.tabs.addEventListener('keydown', (event) => {
-      const step = {ArrowLeft: -1, ArrowRight: 1}[event.key];
-      if (!step) return;
-      const links = [...this.#parts.tabs.children];
-      const next =
-          links[(links.indexOf(document.activeElement) + step + links.length) % links.length];
-      next.focus();
-      next.click();
-    });
-  }
-
-  #showTab() {
-    for (const link of this.#parts.tabs.children) {
-      const chosen = link.dataset.tab === this.tab;
-      link.setAttribute('aria-selected', String(chosen));
-      link.tabIndex = chosen ? 0 : -1;
-    }
-    this.#parts.panel.setAttribute('aria-labelledby', `tab-${this.tab}`);
-    this.#parts.panel.dataset.tab = this.tab;
-    this.#logs?.close();
-    this.#logs = null;
+  enterTab() {
     this.#drawn = null;
-    this.#parts.panel.replaceChildren();
+    this.#store.touchChild(this.name);
     if (this.tab === 'logs') {
       this.#logs = new LogView(this.name);
-      this.#parts.panel.replaceChildren(this.#logs.node);
+      this.parts.panel.replaceChildren(this.#logs.node);
     } else if (this.tab === 'timeline') {
       this.#loadTimeline();
     }
+  }
+
+  leaveTab() {
+    this.#logs?.close();
+    this.#logs = null;
+    this.#watchUsage(false);
   }
 
   // Called whenever children have changed.
   refresh() {
     if (!this.isOpen) return;
     const child = this.#store.children.get(this.name);
+    this.#watchUsage(this.tab === 'overview' && Boolean(child?.pid));
     if (!child) {
       this.#drawMissing();
       return;
     }
-    if (child === this.#drawn) return;
-    const before = this.#drawn;
+    // The store replaces a child on every read, also when nothing has changed.
+    if (JSON.stringify(child) === JSON.stringify(this.#drawn)) return;
     this.#drawn = child;
-    this.#gone = false;
-    if (before?.state !== child.state) this.#parts.state.replaceChildren(stateElement(child.state));
-    setText(this.#parts.reason, child.reason ?? '');
-    this.#parts.reason.dataset.state = child.state;
-    this.#drawButtons(child);
+    this.drawHead(child, buttonsOf(child), (action) => this.#perform(action, this.name));
     if (this.tab === 'overview') this.#drawOverview(child);
     else if (this.tab === 'spec') this.#drawSpec(child);
     else if (this.tab === 'runs') this.#loadRuns(child);
   }
 
-  tick() {
-    if (this.isOpen) tickTimes(this.#drawer);
-  }
-
   #drawMissing() {
-    if (!this.#store.loaded || this.#gone) return;
-    this.#gone = true;
+    if (!this.#store.loaded) return;
     this.#drawn = null;
-    this.#parts.state.replaceChildren();
-    this.#parts.buttons.replaceChildren();
-    setText(this.#parts.reason, 'There is no child of this name now. It may have been removed.');
-    if (this.tab !== 'timeline' && this.tab !== 'logs') this.#parts.panel.replaceChildren();
+    this.drawHead({reason: 'There is no child of this name now. It may have been removed.'});
+    if (this.tab !== 'timeline' && this.tab !== 'logs') this.parts.panel.replaceChildren();
   }
 
-  #drawButtons(child) {
-    const ended = ['stopped', 'completed', 'failed'].includes(child.state);
-    const stopped = child.desired === 'stopped';
-    const wanted = [
-      stopped || (ended && !child.schedule) ? ['start', 'Start'] : ['stop', 'Stop'],
-      child.schedule && !stopped ? ['trigger', 'Run now'] : null,
-      child.schedule && (child.schedule.paused ? ['resume', 'Resume'] : ['pause', 'Pause']),
-      ended || child.schedule ? null : ['restart', 'Restart'],
-      child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null,
-      ended || child.schedule || child.spec.placement?.same_node_as ? null : ['move', 'Move'],
-      child.failed_run ? ['dismiss', 'Dismiss failure'] : null,
-      child.spec.service ? null : ['remove', 'Remove'],
-    ].filter((action) => action && may(action[0] === 'remove' ? 'deploy' : 'operate', child));
-    const key = wanted.map(([kind]) => kind).join();
-    if (this.#parts.buttons.dataset.key === key && this.#parts.buttons.firstChild) return;
-    this.#parts.buttons.dataset.key = key;
-    const focused = this.#parts.buttons.contains(document.activeElement);
-    this.#parts.buttons.replaceChildren(...wanted.map(([kind, label]) => element('button', {
-      type: 'button',
-      class: kind === 'remove' ? 'button danger-quiet'
-          : kind === 'start'   ? 'button primary'
-                               : 'button',
-      'data-action': kind,
-      onclick: () => this.#actions.child(kind, this.name)
-    },
-                                                          label)));
-    if (focused) this.#parts.buttons.firstChild?.focus();
+  #watchUsage(wanted) {
+    if (wanted) {
+      this.#stopUsage ??=
+          watchUsage({name: this.name}, (body, error) => this.#drawUsage(body, error));
+      return;
+    }
+    this.#stopUsage?.();
+    this.#stopUsage = null;
+    this.#graphs.replaceChildren();
+  }
+
+  #drawUsage(body, error) {
+    const usage = body?.children.find((child) => child.name === this.name);
+    if (!usage) {
+      const why = error || body.nodes.find((node) => node.error)?.error || 'there is no sample yet';
+      this.#graphs.replaceChildren(note(`Its usage is not known: ${why}`));
+      return;
+    }
+    const {cpu_millis, memory_bytes} = this.#drawn.spec.limits ?? {};
+    const facts = [
+      usage.processes !== null && plural(usage.processes, 'process', 'processes'),
+      usage.read_bytes !== null && `${formatBytes(usage.read_bytes)} read`,
+      usage.written_bytes !== null && `${formatBytes(usage.written_bytes)} written`,
+      usage.throttled_ms > 0 && `throttled for ${formatDuration(usage.throttled_ms)}`,
+    ];
+    this.#graphs.replaceChildren(...usageGraphs(usage, cpu_millis, memory_bytes),
+        element('p', {class: 'card-detail'}, facts.filter(Boolean).join(' · ')));
   }
 
   #drawOverview(child) {
@@ -223,19 +135,8 @@ export class ChildDrawer {
       spec.service
           ? ['Replica of', element('a', {href: serviceAddress(spec.service)}, spec.service)]
           : null,
-      [
-        'Node',
-        child.node
-            ? element('a', {href: `#/children?node=${encodeURIComponent(child.node)}`}, child.node)
-            : '–'
-      ],
-      spec.placement?.same_node_as
-          ? [
-              'Same node as',
-              element('a', {href: `#/child/${encodeURIComponent(spec.placement.same_node_as)}`},
-                  spec.placement.same_node_as)
-            ]
-          : null,
+      ['Node', child.node ? element('a', {href: nodeAddress(child.node)}, child.node) : '–'],
+      spec.placement?.same_node_as && ['Same node as', childLink(spec.placement.same_node_as)],
       child.binding ? ['Bound to', `its data on ${child.binding.node}`] : null,
       ...scheduleRows(child),
       ['PID', child.pid ? String(child.pid) : '–'],
@@ -296,51 +197,50 @@ export class ChildDrawer {
       ],
       spec.limits ? ['Limits', describeLimits(spec.limits, child.limits_in_force ?? [])] : null,
       ['Indexes', `created ${child.create_index ?? '–'}, modified ${child.modify_index ?? '–'}`],
-    ].filter(Boolean);
-    this.#parts.panel.replaceChildren(element('dl', {class: 'fields'},
-        ...rows.flatMap(([label, value]) => [element('dt', {}, label), element('dd', {}, value)])));
+    ];
+    this.parts.panel.replaceChildren(
+        this.#graphs, element('dl', {class: 'fields'}, ...fieldItems(rows)));
   }
 
   #drawSpec(child) {
     const text = JSON.stringify(child.spec, null, 2);
-    if (this.#parts.panel.firstChild?.textContent === text) return;
-    this.#parts.panel.replaceChildren(
+    if (this.parts.panel.firstChild?.textContent === text) return;
+    this.parts.panel.replaceChildren(
         element('pre', {class: 'json', tabindex: '0', 'aria-label': 'Spec as JSON'}, text));
   }
 
   async #loadRuns(child) {
-    const note = (text) => element('p', {class: 'empty-line'}, text);
     const content = await request('GET', `${childPath(this.name)}/runs`)
                         .then(({body}) => body.items.length ? runList(this.name, body.items)
                                                             : note('It has no runs.'),
                             (error) => note(error.message));
-    if (this.#drawn === child && this.tab === 'runs') this.#parts.panel.replaceChildren(content);
+    if (this.#drawn === child && this.tab === 'runs') this.parts.panel.replaceChildren(content);
   }
 
   async #loadTimeline() {
     const {name} = this;
     const list = element('ol', {class: 'events'});
-    this.#parts.panel.replaceChildren(element('p', {class: 'empty-line'}, 'Reading…'));
+    this.parts.panel.replaceChildren(note('Reading…'));
     try {
       const {body} = await request('GET', `${childPath(name)}/events?limit=1000`);
       if (this.name !== name || this.tab !== 'timeline') return;
       const events = [...(body.items ?? body)].reverse();
       list.append(...events.map((event) => eventItem(event, {named: false})));
-      this.#parts.panel.replaceChildren(events.length
+      this.parts.panel.replaceChildren(events.length
               ? list
-              : element('p', {class: 'empty-line'}, 'Nothing is remembered of it.'));
+              : note('Nothing is remembered of it.'));
     } catch (error) {
       if (this.name === name && this.tab === 'timeline') {
-        this.#parts.panel.replaceChildren(element('p', {class: 'empty-line'}, error.message));
+        this.parts.panel.replaceChildren(note(error.message));
       }
     }
   }
 
   // The stream has brought events; those of this child go on top of its timeline.
   addEvents(events) {
-    if (!this.isOpen || this.tab !== 'timeline') return;
-    if (events.some((event) => event.topic === 'child' && event.name === this.name))
-      this.#loadTimeline();
+    const own = events.filter((event) => event.topic === 'child' && event.name === this.name);
+    if (own.length > 0 && this.tab === 'timeline') this.#loadTimeline();
+    if (own.some((event) => event.type === 'assigned')) this.#logs?.loadEpochs();
   }
 }
 

@@ -1,7 +1,7 @@
 // children.js — the table of children: search, filters, sorting, and a window of rows, so that
 // 10,000 cost no more than 50.
 
-import {absoluteTime, element, formatAge, formatNumber, reasonOf, serverUrl, setText, stateElement, stateSince} from './format.js';
+import {absoluteTime, childAddress, element, formatAge, formatNumber, reasonOf, serverUrl, setText, stateElement, stateSince} from './format.js';
 
 const states = [
   'failed', 'lost', 'backoff', 'unknown', 'pending', 'starting', 'stopping', 'running', 'stopped',
@@ -15,6 +15,8 @@ const no_filters = {
   service: ''
 };
 const spare_rows = 8; // above and below what is seen
+
+const since = (child, store) => stateSince(child, store.stateChanges.get(child.name));
 
 const columns = [
   {id: 'name', label: 'Name', value: (child) => child.spec.name},
@@ -31,7 +33,7 @@ const columns = [
   {
     id: 'since',
     label: 'Since',
-    value: (child) => Date.parse(stateSince(child) ?? '') || 0,
+    value: (child, store) => Date.parse(since(child, store) ?? '') || 0,
     number: true,
     descending: true
   },
@@ -161,7 +163,7 @@ export class ChildrenTable {
     const shown = state ? matching.filter((child) => child.state === state) : matching;
     const value = columns.find((column) => column.id === this.sort.column).value;
     const sign = this.sort.descending ? -1 : 1;
-    const keys = new Map(shown.map((child) => [child, value(child)]));
+    const keys = new Map(shown.map((child) => [child, value(child, this.#store)]));
     const byName = (a, b) => (a.spec.name < b.spec.name ? -1 : a.spec.name > b.spec.name ? 1 : 0);
     shown.sort((a, b) => {
       const left = keys.get(a);
@@ -300,13 +302,12 @@ export class ChildrenTable {
       row.append(element(
           'td', {role: 'cell', class: `column-${column.id}${column.number ? ' number' : ''}`}));
     }
-    row.children[0].append(
-        element('a', {href: `#/child/${encodeURIComponent(name)}`, title: name}, name));
+    row.children[0].append(element('a', {href: childAddress(name), title: name}, name));
     return row;
   }
 
   #fillRow(row, child, index) {
-    const [, state, node, pid, restarts, since, reason] = row.children;
+    const [, state, node, pid, restarts, age, reason] = row.children;
     row.setAttribute('aria-rowindex', String(index + 2));
     row.toggleAttribute('data-selected', index === this.selected);
     row.toggleAttribute('data-striped', index % 2 === 1);
@@ -318,9 +319,9 @@ export class ChildrenTable {
     setText(pid, child.pid ? String(child.pid) : '–');
     setText(restarts, String(child.restarts ?? 0));
     restarts.toggleAttribute('data-some', (child.restarts ?? 0) > 0);
-    const time = stateSince(child);
-    setText(since, time ? formatAge(time) : '–');
-    since.title = time ? absoluteTime(time) : '';
+    const time = since(child, this.#store);
+    setText(age, time ? formatAge(time) : '–');
+    age.title = time ? absoluteTime(time) : '';
     const reasonText = reasonOf(child);
     setText(reason, reasonText);
     reason.title = reasonText;

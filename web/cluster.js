@@ -1,9 +1,7 @@
-// cluster.js — servers, nodes and recent events.
+// cluster.js — the lists of servers and nodes.
 
 import {may} from './access.js';
-import {absoluteTime, clockTime, element, formatBytes, formatNumber, plural, serverUrl, serviceAddress, setText, stateElement} from './format.js';
-
-const events_shown = 100;
+import {element, formatBytes, formatNumber, nodeAddress, plural, redraw, serverUrl, setText, stateElement} from './format.js';
 
 // Updates a list's items in place by key, so that focus and hover survive.
 export function updateList(list, items, keyOf, create, update) {
@@ -37,7 +35,8 @@ export class ClusterView {
   }
 
   drawServers() {
-    const {cluster, leaderless} = this.#store;
+    const {cluster} = this.#store;
+    const leaderless = this.#store.leaderless || this.#store.away;
     const servers = cluster?.servers ?? [];
     const leader = leaderless ? null : cluster?.leader?.id;
     updateList(document.getElementById('server-list'), servers, (server) => server.id,
@@ -96,13 +95,7 @@ export class ClusterView {
         slot('span', 'lease-fill', {class: 'lease-fill'}));
     return element('li', {class: 'card node'},
         element('div', {class: 'card-line'},
-            element('a', {
-              href: `#/children?node=${encodeURIComponent(node.name)}`,
-              'data-part': 'name',
-              class: 'card-name',
-              title: `Show the children on ${node.name}`
-            },
-                node.name),
+            element('a', {href: nodeAddress(node.name), class: 'card-name'}, node.name),
             slot('span', 'state', {class: 'card-state'}),
             element('button', {type: 'button', class: 'button small', 'data-part': 'drain'})),
         element(
@@ -112,17 +105,15 @@ export class ClusterView {
   }
 
   #updateNode(item, node) {
-    if (item.dataset.state !== node.state) {
-      item.dataset.state = node.state;
-      part(item, 'state').replaceChildren(stateElement(node.state));
-    }
+    const state = this.#store.away ? 'unknown' : node.state;
+    redraw(part(item, 'state'), state, () => [stateElement(state)]);
     const drained = node.state === 'draining' || node.state === 'drained';
     const button = part(item, 'drain');
     setText(button, drained ? 'Undrain' : 'Drain');
     button.hidden =
         !may('operate') || !(drained || node.state === 'ready' || node.state === 'silent');
-    button.onclick = () => (drained ? this.#actions.undrain(node.name) : this.#actions.drain(node));
-    const left = node.lease_remaining_ms;
+    button.onclick = () => this.#actions.node(drained ? 'undrain' : 'drain', node);
+    const left = this.#store.away ? null : node.lease_remaining_ms;
     const lease = this.#store.cluster?.lease_ms || 7500;
     const share = Math.min(1, Math.max(0, left ?? 0) / lease);
     const fill = part(item, 'lease-fill');
@@ -132,7 +123,7 @@ export class ClusterView {
     meter.setAttribute('aria-valuenow', String(Math.round(share * 100)));
     meter.setAttribute('aria-valuemin', '0');
     meter.setAttribute('aria-valuemax', '100');
-    setText(part(item, 'lease-text'), leaseText(node));
+    setText(part(item, 'lease-text'), leaseText(node, this.#store));
     setText(part(item, 'detail'), [
       plural(node.children ?? 0, 'child', 'children'), node.address,
       node.memory_bytes
@@ -152,66 +143,11 @@ export class ClusterView {
     }
     setText(part(item, 'reason'), node.reason ?? '');
   }
-
-  drawEvents() {
-    const list = document.getElementById('event-list');
-    const events = this.#store.events.slice(0, events_shown);
-    document.getElementById('events-empty').hidden = events.length > 0;
-    const seen = new Map(); // several events may share an index
-    updateList(list, events.map((event) => {
-      const count = (seen.get(event.index) ?? 0) + 1;
-      seen.set(event.index, count);
-      return {
-        event,
-        key: `${event.index}/${event.topic}/${event.name}/${event.type}/${event.state}`
-      };
-    }),
-        (item) => item.key, (item) => eventItem(item.event), () => {});
-  }
 }
 
-function leaseText(node) {
-  const left = node.lease_remaining_ms;
+export function leaseText(node, store) {
+  const left = store.away ? null : node.lease_remaining_ms;
   if (left > 0) return `lease ${(left / 1000).toFixed(1)}\u00a0s`;
   if (left === 0 || node.state === 'lost' || node.state === 'left') return 'lease ended';
   return 'lease unknown'; // only a leader counts leases
-}
-
-// One line of what happened.
-export function eventItem(event, {named = true} = {}) {
-  const summary = eventText(event);
-  const subject = !named || !event.name ? null
-      : event.topic === 'child'
-      ? element('a', {href: `#/child/${encodeURIComponent(event.name)}`}, event.name)
-      : event.topic === 'service'
-      ? element('a', {href: serviceAddress(event.name)}, `service ${event.name}`)
-      : element('span', {class: 'event-name'},
-            `${event.topic === 'cluster' ? '' : `${event.topic} `}${event.name}`);
-  return element('li', {class: 'event'},
-      event.at ? element('time', {datetime: event.at, title: absoluteTime(event.at)},
-                     clockTime(event.at))
-               : element('span', {}, ''),
-      element('p', {}, subject, subject ? ' ' : null,
-          element('span', {class: 'event-words'}, summary.what), event.state ? ' ' : null,
-          event.state ? stateElement(event.state) : null,
-          summary.where ? element('span', {class: 'event-where'}, ` ${summary.where}`) : null,
-          event.by ? element('span', {
-            class: 'event-where',
-            title: `from ${event.from}, request ${event.request_id}`
-          },
-                         ` by ${event.by}`)
-                   : null,
-          event.reason ? element('span', {class: 'event-reason'}, event.reason) : null));
-}
-
-function eventText(event) {
-  const node = event.topic === 'child' ? event.node : null;
-  const moved = event.previous_node && node && event.previous_node !== node;
-  const where = moved ? `${event.previous_node} → ${node}` : node ? `on ${node}` : '';
-  const changed = event.state && event.previous_state && event.previous_state !== event.state;
-  const plain = event.type === 'state' || event.type === event.state;
-  const what = [
-    plain ? '' : (event.type ?? '').replaceAll('_', ' '), changed ? `${event.previous_state} →` : ''
-  ].filter(Boolean).join(', ');
-  return {what, where};
 }

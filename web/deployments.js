@@ -3,7 +3,7 @@
 import {may} from './access.js';
 import {act, read} from './api.js';
 import {confirmAction} from './dialogs.js';
-import {element, formatNumber, redraw, setText, stateElement, tickTimes, timeElement} from './format.js';
+import {childLink, element, formatNumber, redraw, setText, stateElement, tickTimes, timeElement} from './format.js';
 
 const listed_max = 20;
 const detailed_max = 5; // each costs a request a second while it is under way
@@ -70,6 +70,13 @@ export class DeploymentsView {
       this.#timer = null;
       if (this.#stale || this.#deployments.some(isActive)) this.refresh(refresh_ms);
     }, delayMs);
+  }
+
+  // Scrolls to its card, which has the output of the failing children and the buttons.
+  reveal(id) {
+    const card = document.querySelector(`#deployment-list [data-id="${CSS.escape(id)}"]`);
+    card?.scrollIntoView({block: 'center'});
+    card?.querySelector('pre, button')?.focus({preventScroll: true});
   }
 
   tick() {
@@ -177,7 +184,6 @@ function titleOf(one, state) {
   ].filter(Boolean);
 }
 
-const childLink = (name) => element('a', {href: `#/child/${encodeURIComponent(name)}`}, name);
 const stepItem = (child) =>
     element('li', {}, childLink(child.name), ` ${child.reason || child.state}`);
 

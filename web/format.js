@@ -27,13 +27,29 @@ export function redraw(node, facts, content) {
 export const serverUrl = new URL('.', location).href.slice(0, -1);
 
 export const serviceAddress = (name) => `#/children?service=${encodeURIComponent(name)}`;
+export const childAddress = (name, tab) =>
+    `#/child/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
+export const nodeAddress = (name) => `#/node/${encodeURIComponent(name)}`;
+export const childLink = (name, tab) => element('a', {href: childAddress(name, tab)}, name);
+
+// A small table; `rows` are lists of cells.
+export function tableElement(headings, rows) {
+  const row = (tag, cells) => element('tr', {}, ...cells.map((cell) => element(tag, {}, cell)));
+  return element('table', {class: 'list'}, element('thead', {}, row('th', headings)),
+      element('tbody', {}, ...rows.map((cells) => row('td', cells))));
+}
 
 const numbers = new Intl.NumberFormat('en');
 export const formatNumber = (number) => numbers.format(number);
 
-export const formatBytes = (bytes) => bytes < 2 ** 30
-    ? `${Math.floor(bytes / 2 ** 20)}\u00a0MiB`
-    : `${formatNumber(Math.floor(bytes / 2 ** 30 * 100) / 100)}\u00a0GiB`;
+export function formatBytes(bytes) {
+  if (bytes >= 2 ** 30) return `${formatNumber(Math.floor(bytes / 2 ** 30 * 100) / 100)}\u00a0GiB`;
+  const mebibytes = bytes / 2 ** 20;
+  return `${mebibytes < 10 ? Math.floor(mebibytes * 10) / 10 : Math.floor(mebibytes)}\u00a0MiB`;
+}
+
+export const formatCores = (millis) =>
+    `${formatNumber(millis / 1000)}\u00a0${millis === 1000 ? 'core' : 'cores'}`;
 
 export function plural(count, one, many = one + 's') {
   return `${formatNumber(count)} ${count === 1 ? one : many}`;
@@ -154,9 +170,12 @@ export function describeExit(exit) {
   return exit.code === null || exit.code === undefined ? '' : `exit code ${exit.code}`;
 }
 
-// The moment that the child's present state is about; null where none is known.
-export function stateSince(child) {
-  if (['running', 'starting', 'stopping', 'unknown'].includes(child.state)) return child.started_at;
+// The moment that the child's present state is about; null where none is known. For some states
+// only an event has it: `change` is the event of the child's last change of state, if any.
+export function stateSince(child, change) {
+  if (['unknown', 'lost', 'pending'].includes(child.state))
+    return change?.state === child.state ? change.at : null;
+  if (['running', 'starting', 'stopping'].includes(child.state)) return child.started_at;
   if (child.state === 'backoff') return child.restart_at ?? child.last_exit?.at ?? null;
   return child.last_exit?.at ?? null;
 }

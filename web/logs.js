@@ -1,120 +1,187 @@
 // logs.js — a child's output: its last lines, then what follows, over one streamed response.
 
-import {childPath, errorOf, send} from './api.js';
-import {element, setText} from './format.js';
+import {childPath, errorOf, read, send} from './api.js';
+import {absoluteTime, clockTime, element, formatNumber, setText} from './format.js';
 
 const lines_max = 5000;
 const line_max = 65536; // what never ends is cut here
-const tail = 200;
+const tail = 1000;
 const retry_ms = 2000;
 // Colours and cursor movements of terminals mean nothing here.
 const escapes = /\u001b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u001b\\)|[@-Z\\-_])/g;
+// What `incarnations` and `timestamps` put before a line. An older agent sends only the time.
+const prefix = /^(?:(\d+)\.(\d+) )?(\d{4}-\S+Z) /;
 
 export class LogView {
   #name;
   #abort = null;
   #timer = 0;
-  #closed = false;
-  #stream = 'both';
-  #output = element(
-      'pre', {class: 'log', tabindex: '0', 'aria-label': 'Log', role: 'log', 'aria-live': 'off'});
+  #query = ''; // of the lines that are shown
+  #output = element('pre', {
+    class: 'log',
+    tabindex: '0',
+    'aria-label': 'Log',
+    role: 'log',
+    'aria-live': 'off',
+    'data-wrap': true,
+    'data-times': true
+  });
   #status = element('span', {class: 'log-status'});
+  #found = element('span', {class: 'log-found'});
   #follow = element('input', {type: 'checkbox', checked: true, onchange: () => this.#stick()});
+  #search = element('input', {
+    type: 'search',
+    placeholder: 'Search these lines',
+    'aria-label': 'Search the lines that are loaded',
+    oninput: () => this.#searchAgain()
+  });
+  #stream = element('select', {'aria-label': 'Stream', onchange: () => this.#open()},
+      ...['both', 'stdout', 'stderr'].map(
+          (value) => element('option', {value}, value === 'both' ? 'Both streams' : value)));
+  #epoch = element('select', {'aria-label': 'Epoch', hidden: true, onchange: () => this.#open()},
+      element('option', {value: ''}, 'Latest output'));
+  #epochs = new Set(); // that #epoch offers
   #rest = ''; // a line that has not ended yet
-  #last = null; // its text node
+  #last = null; // its element
+  #process = ''; // the epoch and incarnation of the last line
 
   constructor(name) {
     this.#name = name;
-    const stream = element('select', {
-      'aria-label': 'Stream',
-      onchange: () => {
-        this.#stream = stream.value;
-        this.#restart();
-      }
-    },
-        ...['both', 'stdout', 'stderr'].map(
-            (value) => element('option', {value}, value === 'both' ? 'stdout and stderr' : value)));
-    const wrap = element('input', {
+    const toggle = (label, attribute) => element('label', {class: 'check'}, element('input', {
       type: 'checkbox',
       checked: true,
-      onchange: () => this.#output.toggleAttribute('data-wrap', wrap.checked)
-    });
-    this.#output.toggleAttribute('data-wrap', true);
+      name: attribute,
+      onchange: ({target}) => this.#output.toggleAttribute(`data-${attribute}`, target.checked)
+    }),
+        label);
     this.#output.addEventListener('scroll', () => {
       const atEnd =
           this.#output.scrollHeight - this.#output.scrollTop - this.#output.clientHeight < 24;
       if (this.#follow.checked !== atEnd) this.#follow.checked = atEnd;
     }, {passive: true});
     this.node = element('div', {class: 'log-view'},
-        element('div', {class: 'log-tools'}, stream,
-            element('label', {class: 'check'}, this.#follow, 'Follow'),
-            element('label', {class: 'check'}, wrap, 'Wrap'), this.#status),
+        element('div', {class: 'log-tools'}, this.#search, this.#stream, this.#epoch),
+        element('div', {class: 'log-tools'},
+            element('label', {class: 'check'}, this.#follow, 'Follow'), toggle('Wrap', 'wrap'),
+            toggle('Times', 'times'), this.#found, this.#status),
         this.#output);
     this.#open();
+    this.loadEpochs();
   }
 
   close() {
-    this.#closed = true;
     clearTimeout(this.#timer);
     this.#abort?.abort();
   }
 
-  // Once more from the tail: after the child has been started again, or when another stream is
-  // requested.
-  #restart() {
-    clearTimeout(this.#timer);
-    this.#abort?.abort();
-    this.#open();
+  // The latest output comes from one node. The events tell where the earlier output is.
+  async loadEpochs() {
+    const page = await read(`${childPath(this.#name)}/events?limit=1000`).catch(() => null);
+    for (const {epoch, node} of page?.body.items ?? []) {
+      if (!epoch || !node || this.#epochs.has(epoch)) continue;
+      this.#epochs.add(epoch);
+      this.#epoch.firstChild.after(element('option', {value: epoch}, `Epoch ${epoch} on ${node}`));
+    }
+    this.#epoch.hidden = this.#epochs.size < 2;
   }
 
+  // Reads from the tail, and again after the response has broken off.
   async #open() {
+    this.close();
     const abort = new AbortController();
     this.#abort = abort;
+    const epoch = this.#epoch.value;
+    const query = `stream=${this.#stream.value}&tail=${tail}&timestamps&incarnations&` +
+        (epoch ? `epoch=${epoch}` : 'follow');
+    if (this.#query !== query) this.#clear();
+    this.#query = query;
     setText(this.#status, 'Reading…');
     try {
-      const response =
-          await send(`${childPath(this.#name)}/logs?stream=${this.#stream}&tail=${tail}&follow`,
-              {headers: {Accept: 'text/plain'}, signal: abort.signal});
+      const response = await send(`${childPath(this.#name)}/logs?${query}`,
+          {headers: {Accept: 'text/plain'}, signal: abort.signal});
       if (!response.ok) throw await errorOf(response);
       this.#clear();
-      setText(this.#status, 'Live');
+      this.#output.toggleAttribute('data-read', true);
+      setText(this.#status, epoch ? '' : 'Live');
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-      for (;;) {
-        const {value, done} = await reader.read();
-        if (done) break;
-        this.#append(value);
-      }
+      for (let part; !(part = await reader.read()).done && !abort.signal.aborted;)
+        this.#append(part.value);
+      if (epoch || abort.signal.aborted) return;
       setText(this.#status, 'Ended; reading again…');
     } catch (error) {
       if (abort.signal.aborted) return;
+      this.#output.removeAttribute('data-read');
       setText(this.#status,
           error instanceof TypeError ? 'This server cannot be reached' : error.message);
     }
-    if (!this.#closed && !abort.signal.aborted)
-      this.#timer = setTimeout(() => this.#open(), retry_ms);
+    this.#timer = setTimeout(() => this.#open(), retry_ms);
   }
 
   #clear() {
     this.#output.replaceChildren();
+    this.#output.removeAttribute('data-read');
     this.#rest = '';
     this.#last = null;
+    this.#process = '';
   }
 
   #append(text) {
-    const lines = (this.#rest + text).replace(escapes, '').replaceAll('\r\n', '\n').split('\n');
+    const lines = (this.#rest + text).replaceAll('\r\n', '\n').split('\n');
     this.#rest = lines.pop();
     if (this.#rest.length > line_max) {
       lines.push(this.#rest);
       this.#rest = '';
     }
-    if (this.#last) this.#last.remove();
-    const fragment = document.createDocumentFragment();
-    for (const line of lines.slice(-lines_max)) fragment.append(`${line}\n`);
-    this.#last = document.createTextNode(this.#rest);
-    fragment.append(this.#last);
-    this.#output.append(fragment);
-    while (this.#output.childNodes.length > lines_max) this.#output.firstChild.remove();
+    this.#last?.remove();
+    for (const line of lines.slice(-lines_max)) this.#addLine(line);
+    this.#last = this.#rest ? this.#addLine(this.#rest) : null;
+    for (let extra = this.#output.childElementCount - lines_max; extra > 0; extra--)
+      this.#output.firstChild.remove();
+    this.#count();
     this.#stick();
+  }
+
+  // With a mark before it, if another process has written the line before.
+  #addLine(line) {
+    const [head = '', epoch, incarnation, time] = prefix.exec(line) ?? [];
+    const process = epoch ? `epoch ${epoch}, start ${incarnation}` : this.#process;
+    if (process !== this.#process) {
+      this.#output.append(element('span', {class: 'log-mark'}, process));
+      this.#process = process;
+    }
+    const row = element('span', {class: 'log-line'},
+        time && element('time', {datetime: time, title: absoluteTime(time)}, `${clockTime(time)} `),
+        element('span'));
+    row.text = line.slice(head.length).replace(escapes, '');
+    this.#showText(row);
+    this.#output.append(row);
+    return row;
+  }
+
+  // Hides a line without the search text, and highlights the first match in the others.
+  #showText(row) {
+    const wanted = this.#search.value.toLowerCase();
+    const start = row.text.toLowerCase().indexOf(wanted);
+    const end = start + wanted.length;
+    row.hidden = start < 0;
+    if (row.hidden || !wanted) {
+      row.lastChild.textContent = row.text;
+      return;
+    }
+    row.lastChild.replaceChildren(row.text.slice(0, start),
+        element('mark', {}, row.text.slice(start, end)), row.text.slice(end));
+  }
+
+  #searchAgain() {
+    for (const row of this.#output.querySelectorAll('.log-line')) this.#showText(row);
+    this.#count();
+    this.#stick();
+  }
+
+  #count() {
+    const count = (selector) => formatNumber(this.#output.querySelectorAll(selector).length);
+    setText(this.#found,
+        this.#search.value && `${count('.log-line:not([hidden])')} of ${count('.log-line')} lines`);
   }
 
   #stick() {

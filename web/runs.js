@@ -1,6 +1,6 @@
 // runs.js — the runs of a job, each with its output on request.
 
-import {childPath, errorOf, send} from './api.js';
+import {childPath, readText} from './api.js';
 import {describeExit, element, formatDuration, plural, setText, stateElement, timeElement} from './format.js';
 
 const tail = 200;
@@ -32,10 +32,7 @@ function output(name, epoch) {
   const read = async (event) => {
     if (!event.target.open) return;
     try {
-      const response = await send(
-          `${childPath(name)}/logs?epoch=${epoch}&tail=${tail}`, {headers: {Accept: 'text/plain'}});
-      if (!response.ok) throw await errorOf(response);
-      setText(text, await response.text());
+      setText(text, await readText(`${childPath(name)}/logs?epoch=${epoch}&tail=${tail}`));
     } catch (error) {
       setText(text, error.message);
     }

@@ -4,14 +4,16 @@
 import {childPath, read, readEvents, readPages, send} from './api.js';
 import {serverNow} from './format.js';
 
-const events_max = 400; // kept for the list of recent events
-const history_span = 200; // revisions before the first load whose events are requested
+const events_max = 2000; // kept for the list of recent events
+const history_span = 1000; // revisions before the first load whose events are requested
 const poll_ms = 2000;
 const poll_soon_ms = 400;
 const poll_hidden_ms = 15000;
 // The lists of a large cluster are costly, and while all is well only their leases and counts age.
 const large_nodes = 100;
 const large_lists_ms = 60000;
+const large_children = 1000; // a search for problems visits every child
+const large_problems_ms = 10000;
 const hidden_ms = 5 * 60000; // a tab hidden for this long closes its connection
 const batch_max = 64; // more changed children than this are read as a list
 const retry_min_ms = 1000;
@@ -25,7 +27,10 @@ export class Store extends EventTarget {
   nodes = [];
   cluster = null;
   supervisors = [];
+  problems = {items: [], omitted: 0}; // as GET /v1/problems has them, or with an `error`
   events = []; // newest first
+  stateChanges = new Map(); // for each child, the newest event that changed its state
+  heardAt = 0; // when the server last responded to a poll
   loaded = false; // the first full load is done
   leaderless = false; // the last read had to be served without a leader
   leaderlessSince = 0;
@@ -43,10 +48,16 @@ export class Store extends EventTarget {
   #polledIndex = 0;
   #pollDue = 0;
   #listsDue = 0; // before this, a poll leaves out the nodes and supervisors
+  #problemsDue = 0; // likewise for the problems
   #servicesStale = true; // the next poll reads them
   #polling = false;
   #pollAgain = false;
   #gone = false; // the last stream could not be resumed
+
+  // The server does not respond, so all that is known here may be out of date.
+  get away() {
+    return this.connection.state === 'reconnecting';
+  }
 
   start() {
     this.#reload();
@@ -166,7 +177,7 @@ export class Store extends EventTarget {
     this.#polling = true;
     this.#pollAgain = false;
     try {
-      if (this.connection.state !== 'reconnecting') await this.#poll();
+      if (!this.away) await this.#poll();
     } catch (error) {
       if (error.status === 0) this.#failed(error.message);
     }
@@ -177,6 +188,7 @@ export class Store extends EventTarget {
 
   async #poll() {
     const cluster = await read('v1/cluster', {timeoutMs: 5000});
+    this.heardAt = serverNow();
     const known = this.cluster?.cluster_id;
     this.cluster = cluster.body;
     // Another cluster at the same address: nothing that is known here holds for it.
@@ -188,6 +200,7 @@ export class Store extends EventTarget {
     this.#polledIndex = cluster.index;
     const offline = this.connection.state !== 'live' && this.connection.state !== 'paused';
     if (this.#servicesStale || (moved && offline)) await this.#loadServices();
+    if (Date.now() >= this.#problemsDue) await this.#loadProblems();
     this.#changed('cluster');
     if (this.loaded && moved && offline) await this.#loadChildren();
   }
@@ -210,6 +223,17 @@ export class Store extends EventTarget {
       this.#listsDue = 0;
       throw error;
     }
+  }
+
+  async #loadProblems() {
+    try {
+      this.problems = (await read('v1/problems', {timeoutMs: 5000})).body;
+    } catch (error) {
+      if (error.status === 0) throw error;
+      this.problems = {items: [], omitted: 0, error: error.message};
+    }
+    const large = this.children.size > large_children || this.nodes.length > large_nodes;
+    this.#problemsDue = large ? Date.now() + large_problems_ms : 0;
   }
 
   async #loadServices() {
@@ -300,9 +324,7 @@ export class Store extends EventTarget {
     if (typeof event.index !== 'number') return;
     // One command may cause several events; only the last of them carries the index as its id.
     this.#index = Math.max(this.#index, Number(message.id) || 0);
-    this.events.unshift(event);
-    if (this.events.length > events_max) this.events.length = events_max;
-    this.#changed('events');
+    this.#record(event);
     if (event.index <= this.#loadedIndex) return;
     if (this.#mayChangeServices(event)) {
       this.#servicesStale = true;
@@ -314,6 +336,19 @@ export class Store extends EventTarget {
     else if (event.topic !== 'service') this.touchNodes(150);
     if (placements.has(event.type) && this.#listsAreDue())
       this.#pollLater(poll_soon_ms); // the nodes' counts have changed
+  }
+
+  #record(event) {
+    // A rollout sends one for each step, and its card shows all that they say.
+    if (event.topic === 'deployment' && event.type === 'progress') return;
+    if (event.topic === 'child') {
+      if (removals.has(event.type)) this.stateChanges.delete(event.name);
+      else if (event.state && event.state !== this.stateChanges.get(event.name)?.state)
+        this.stateChanges.set(event.name, event);
+    }
+    this.events.unshift(event);
+    if (this.events.length > events_max) this.events.length = events_max;
+    this.#changed('events');
   }
 
   // A child that is not known yet may be a new replica.

@@ -8,6 +8,7 @@ machine: children are killed."""
 import argparse
 import json
 import os
+import re
 import signal
 import sys
 import time
@@ -276,8 +277,10 @@ def a_crash_shows_up_live(trial):
 def what_fails_is_named_first_with_its_reason(trial):
     trial.api.put("dash-broken", ["/no/such/<b>program</b>"], wait=None, description=MARKUP)
     reason = trial.api.wait_state("dash-broken", "failed")["reason"]
-    trial.wait_text('#problem-list [data-key="child/dash-broken/failed"]', reason)
-    trial.wait_text("#health-word", "problem")
+    trial.wait_text('#problem-list [data-key="child/dash-broken"]', reason)
+    listed = trial.api.ask("GET", "/v1/problems")["items"]
+    expect([item["id"] for item in listed] == ["child/dash-broken"], f"the server has {listed}")
+    trial.wait_text("#health-word", "1 problem")
     title = trial.browser.run("return document.title;")
     expect(title.startswith("("), f"the title is '{title}'")
     trial.shot("problems")
@@ -352,9 +355,16 @@ def a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(trial):
     trial.click('#drawer [data-action="trigger"]')
     trial.wait_text("#drawer-panel", "1, succeeded")
     trial.shot("schedule")
+    trial.wait_text("#job-list", "dash-cron17 4 29 2 * in Europe/Berlin, pausedsucceeded")
     trial.click('#drawer [data-action="resume"]')
     trial.wait_text('#drawer [data-action="pause"]', "Pause")
     expect(not trial.api.child("dash-cron")["schedule"]["paused"], "it is still paused")
+    trial.go("#/children")
+    trial.browser.wait("return document.querySelector('#job-list time[datetime*=\"-02-29\"]');")
+    trial.wait_text("#job-list", "dash-jobon requestfailed")
+    trial.shot("jobs")
+    trial.click('#job-list a[href*="dash-cron"]')
+    trial.wait_text("#drawer-panel", "Run 1")
 
     trial.api.put("dash-cron", ["/bin/sleep", "1000"], schedule={"every_ms": 1000})
     trial.go("#/child/dash-cron/runs")
@@ -376,9 +386,110 @@ def the_log_is_shown_and_followed(trial):
         last,
         what="new lines arrive",
     )
-    found = browser.run("return document.querySelectorAll('#drawer .log *').length;")
+    trial.wait_text("#drawer .log", MARKUP)
+    found = browser.run("return document.querySelectorAll('#drawer .log :not(span, time)').length;")
     expect(found == 0, "markup in the log became elements")
     trial.shot("log")
+
+
+def log_lines(trial):
+    """What is visible of the log."""
+    return trial.browser.run("return document.querySelector('.log').innerText;").splitlines()
+
+
+@check
+def the_log_has_times_a_search_and_marks_between_starts(trial):
+    browser = trial.browser
+    script = 'echo "listening on $BROOD_NODE"; echo Cache is cold; exec sleep 1000'
+    first = trial.api.put("dash-daemon", ["/bin/sh", "-c", script])
+    trial.go("#/child/dash-daemon/logs")
+    trial.wait_text(".log", "is cold")
+    os.kill(first["pid"], signal.SIGKILL)
+    browser.wait("return document.querySelectorAll('.log-line').length === 4;")
+    lines = log_lines(trial)
+    for line, start in ((lines[0], 1), (lines[3], 2)):
+        expect(line.startswith(f"epoch {first['epoch']}, start {start}"), f"shown: {lines}")
+    expect(re.fullmatch(r"\d\d:\d\d:\d\d Cache is cold", lines[5]), f"shown: {lines}")
+    trial.shot("log-starts")
+
+    browser.type(".log-tools [type=search]", "cache")
+    trial.wait_text(".log-found", "2 of 4 lines")
+    expect(browser.texts(".log mark") == ["Cache"] * 2, "the matches are not highlighted")
+    trial.shot("log-search")
+    browser.click(".log-tools [name=times]")
+    expect(log_lines(trial)[1::2] == ["Cache is cold"] * 2, f"shown: {log_lines(trial)}")
+
+    trial.api.ask("POST", "/v1/children/dash-daemon/move?wait=running")
+    trial.go("#/child/dash-daemon")
+    trial.click("#tab-logs")
+    trial.wait_text(".log", f"listening on {trial.api.child('dash-daemon')['node']}")
+    trial.click(f".log-tools option[value='{first['epoch']}']")
+    trial.wait_text(".log", f"listening on {first['node']}")
+
+
+def wait_graphs(trial):
+    trial.browser.wait(
+        "const lines = [...document.querySelectorAll('#drawer .graph polyline')];"
+        "return lines.length === 2 && lines.every((line) => line.points.length > 1);",
+        seconds=40,
+        what="both graphs have a line",
+    )
+
+
+@check
+def a_child_has_graphs_that_are_polled_only_while_they_are_shown(trial):
+    browser = trial.browser
+    trial.go("#/child/dash-ticker")
+    wait_graphs(trial)
+    trial.wait_text(".graph[data-field=memory_bytes] strong", "MiB")
+    trial.shot("usage")
+    # With timers that the test fires itself, a poll that is still scheduled shows at once.
+    polls = browser.run(
+        """return import('./usage.js').then(async ({watchUsage}) => {
+          const real = {setTimeout, fetch};
+          let polls = 0, due = null;
+          window.fetch = (url, options) => {
+            polls += url.includes('name=dash-sleeper');
+            return real.fetch.call(window, url, options);
+          };
+          Object.defineProperty(document, 'hidden', {value: true, configurable: true});
+          window.setTimeout = (callback) => { due = callback; };
+          const stop = watchUsage({name: 'dash-sleeper'}, () => {});
+          window.setTimeout = real.setTimeout;
+          delete document.hidden;
+          await real.fetch.call(window, 'livez');
+          const hidden = polls;
+          await due();
+          stop();
+          window.fetch = real.fetch;
+          return [hidden, polls];
+        });"""
+    )
+    expect(polls == [0, 1], f"polls while hidden, and then visible: {polls}")
+
+
+@check
+def a_node_has_a_page_with_its_usage_children_and_events(trial):
+    node = trial.api.child("dash-ticker")["node"]
+    trial.go("#/nodes")
+    trial.click(f'#node-list [data-key="{node}"] .card-name')
+    trial.wait_text("#drawer-title", node)
+    wait_graphs(trial)
+    trial.wait_text(".node-children", "dash-tickerrunning")
+    trial.wait_text(".node-children", "MiB")
+    trial.shot("node")
+    trial.click("#drawer [data-action=cordon]")
+    trial.wait_text("#drawer .fields", "Eligibleno")
+    expect(not trial.api.ask("GET", f"/v1/nodes/{node}")["eligible"], "it is still eligible")
+    trial.click("#tab-timeline")
+    trial.click("#drawer [data-action=uncordon]")
+    trial.wait_text("#drawer [data-action=cordon]", "Cordon")
+    trial.wait_text("#drawer .events", "by ")
+    trial.shot("node-timeline")
+    trial.browser.press("Escape")
+    trial.browser.wait("return location.hash === '#/nodes';")
+    trial.go("#/node/no-such-node")
+    trial.wait_text(".drawer-reason", "no node of this name")
 
 
 @check
@@ -533,8 +644,9 @@ def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
         f"if [ $BROOD_NAME = dash-web-1 ]; then echo '{MARKUP}'; echo no such column: price; "
         "exit 3; fi"
     )
-    card = roll_out(trial, crash, stable_ms=1000, on_failure="pause")[1]
+    deployment, card = roll_out(trial, crash, stable_ms=1000, on_failure="pause")
     trial.wait_text(f"{card} .state", "paused", seconds=30)
+    trial.wait_text(f'#problem-list [data-key="deployment/{deployment}"]', "dash-web-1")
     trial.wait_text(f"{card} .deployment-count", "1 of 3")
     trial.wait_text(f"{card} .deployment-failing p", "dash-web-1 failed")
     trial.wait_text(f"{card} pre", MARKUP + "\nno such column: price")
@@ -547,6 +659,27 @@ def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
         "markup became elements",
     )
     trial.shot("rollout-failing")
+
+
+@check
+def events_are_filtered_and_leave_out_the_progress_of_rollouts(trial):
+    browser = trial.browser
+
+    def shown():
+        return browser.texts("#event-list .event p")
+
+    browser.click("#event-kind [value=deployment]")
+    expect(shown() and all(line.startswith("deployment ") for line in shown()), f"{shown()}")
+    expect(not any("progress" in line for line in shown()), f"shown: {shown()}")
+    browser.click("#event-kind [value=failures]")
+    browser.type("#event-search", "BROKEN")
+    expect(shown() and all(line.startswith("dash-broken") for line in shown()), f"{shown()}")
+    expect(not any("created" in line for line in shown()), f"shown: {shown()}")
+    trial.shot("events")
+    browser.type("#event-search", " nothing-has-this")
+    trial.wait_text("#events-empty", "No recent event matches")
+    browser.run("document.getElementById('event-search').value = '';")
+    browser.click("#event-kind [value='']")
 
 
 SERVICE = '#service-list [data-key="dash-web"]'
@@ -566,7 +699,7 @@ def a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
     trial.click("#deployment-list [data-action=abort]")
     trial.confirm()
     problem = '#problem-list [data-key="service/dash-web"]'
-    trial.wait_text(problem, "1 replica does not have revision")
+    trial.wait_text(problem, "1 of 3 replicas do not have revision")
     trial.wait_text(f"{SERVICE} .state", "mixed")
     trial.click("#deployments-more")
     trial.shot("service-mixed")
@@ -574,13 +707,13 @@ def a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
     trial.confirm()
     wait_service(trial, "ready", "3/3")
     expect(scripts_of_replicas(trial) == ["echo 1"] * 3, f"{scripts_of_replicas(trial)}")
-    expect(trial.browser.text(problem) == "", "the problem is still shown")
+    trial.browser.wait("return !document.querySelector(arguments[0]);", problem, what="it ends")
 
 
 @check
-def canaries_that_have_passed_are_a_problem_whose_button_promotes_them(trial):
+def canaries_that_have_passed_are_a_warning_whose_button_promotes_them(trial):
     deployment, card = roll_out(trial, "echo 3", stable_ms=0, canary=1)
-    problem = f'#problem-list [data-key="deployment/{deployment}"]'
+    problem = f'#problem-list [data-key="promotion/{deployment}"]'
     trial.wait_text(problem, "awaits promotion", seconds=30)
     buttons = trial.browser.texts(f"{card} button")
     expect(buttons == ["Promote", "Abort…", "Roll back…"], f"offered: {buttons}")
@@ -639,11 +772,12 @@ def a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
 @check
 def it_fits_a_phone_and_both_schemes(trial):
     browser = trial.browser
-    trial.go("#/children")
     for scheme in ("light", "dark"):
         browser.scheme(scheme)
         browser.size(1440, 900)
         browser.wait("return innerWidth === 1440;")
+        trial.go("#/children")
+        browser.wait("return document.getElementById('drawer').hidden;")
         trial.shot(f"overview-{scheme}")
         browser.size(400, 860, mobile=True)
         for place in (
@@ -652,6 +786,8 @@ def it_fits_a_phone_and_both_schemes(trial):
             "servers",
             "events",
             "child/dash-ticker",
+            "child/dash-ticker/logs",
+            "node/n1",
             "children?service=dash-web",
         ):
             trial.go(f"#/{place}")
@@ -660,7 +796,9 @@ def it_fits_a_phone_and_both_schemes(trial):
                 seconds=3,
                 what=f"#/{place} fits 400 px without scrolling sideways",
             )
-            trial.shot(f"phone-{place.split('/')[0].split('?')[-1]}-{scheme}")
+            if place in ("child/dash-ticker", "node/n1"):
+                wait_graphs(trial)
+            trial.shot(f"phone-{re.sub('[/?=]', '-', place)}-{scheme}")
     browser.size(1440, 900)
     trial.go("#/children")
 

@@ -1,0 +1,43 @@
+"""In Chromium: what the dashboard says when a node is lost, and then the only server."""
+
+from harness import expect
+from test_dashboard import Trial
+from webdriver import Browser
+
+
+def outage(cluster, screenshots=None):
+    """`cluster` is a DevCluster with one server and one agent, which it does not restart."""
+
+    def shows(selector, text):
+        trial.wait_text(selector, text, seconds=30 * cluster.slow)
+
+    cluster.put({"name": "db", "command": ["/bin/sleep", "1000"]})
+    with Browser() as browser:
+        trial = Trial(None, browser, screenshots)
+        browser.open(cluster.url())
+        shows("#health-facts", "1/1 children running")
+
+        cluster.kill_node("n1")
+        cluster.api("POST", "/v1/nodes/n1/confirm-dead")
+        shows('#problem-list [data-key="node/n1"] .problem-title', "is lost: db is down")
+        trial.shot("node-lost")
+        trial.click('#problem-list [data-key="node/n1"] .problem-title')
+        shows("#drawer .drawer-state", "lost")
+        shows("#drawer .graphs", "Its usage is not known")
+        trial.shot("node-lost-page")
+        trial.go("#/child/db/logs")
+        shows(".log-status", "n1")
+        placeholder = browser.run(
+            "return getComputedStyle(document.querySelector('.log'), '::before').content;"
+        )
+        expect("No output" not in placeholder, "a log that cannot be read is called empty")
+
+        trial.go("#/children")
+        cluster.kill("server-1")
+        shows("#problem-list", "The state of the cluster is unknown")
+        shows("#problem-list", "no other server")
+        shows("#health-facts", "last response at")
+        shows("#server-list .state", "unknown")
+        shows("#node-list .state", "unknown")
+        trial.shot("server-down")
+    print("ok     a lost node and a lost server are reported truthfully", flush=True)

@@ -1,0 +1,45 @@
+// jobs.js — the list of jobs: their schedules, last runs and next due times.
+
+import {childLink, describeExit, element, formatDuration, formatNumber, redraw, setText, stateElement, tableElement, tickTimes, timeElement} from './format.js';
+
+const jobs_shown = 50;
+
+export function describeSchedule({spec, schedule}) {
+  const {cron, time_zone, every_ms} = spec.schedule;
+  const times = cron ? `${cron} in ${time_zone}` : `every ${formatDuration(every_ms)}`;
+  return schedule.paused ? `${times}, paused` : times;
+}
+
+// Failed jobs come first, then scheduled ones. The list is hidden while a service is selected.
+export function drawJobs(store, hidden) {
+  const rank = (job) => (job.failed_run ? 0 : job.schedule ? 1 : 2);
+  const jobs = [...store.children.values()]
+                   .filter((child) => child.schedule || child.spec.restart === 'temporary')
+                   .sort((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
+  const shown = jobs.slice(0, jobs_shown);
+  document.getElementById('jobs').hidden = hidden || jobs.length === 0;
+  setText(document.getElementById('jobs-count'),
+      (jobs.length > shown.length ? `${shown.length} of ` : '') + formatNumber(jobs.length));
+  redraw(document.getElementById('job-list'),
+      shown.map((job) => [job.name, job.desired, job.run, job.schedule, job.spec.schedule]),
+      () => [tableElement(['Name', 'Schedule', 'Last run', 'Next due'], shown.map(cellsOf))]);
+}
+
+export const tickJobs = () => tickTimes(document.getElementById('jobs'));
+
+const cellsOf = (job) => [childLink(job.name, 'runs'),
+    job.schedule ? describeSchedule(job) : 'on request', lastRun(job), nextDue(job)];
+
+function lastRun({run}) {
+  if (!run) return 'none yet';
+  const time = run.ended_at ?? run.started_at;
+  const why = run.state === 'failed' && (describeExit(run.exit) || run.reason);
+  return element('span', {title: run.reason}, stateElement(run.state), ' ',
+      time ? timeElement(time) : '', why ? `, ${why}` : '');
+}
+
+function nextDue({schedule, desired}) {
+  if (!schedule) return '';
+  if (desired === 'stopped') return 'stopped';
+  return schedule.paused ? 'paused' : schedule.error ?? timeElement(schedule.next_due_at);
+}
