@@ -1160,7 +1160,7 @@ paths:
           schema: {"type": "boolean"}
         - name: X-Brood-Keep-Alive
           in: header
-          description: "With `follow` and `positions`, and any value: send an empty line every 15 s, so that a proxy keeps the stream open. Server-sent events always get a comment instead"
+          description: "With `follow` and `positions` or `incarnations`, and any value: send an empty line every 15 s, so that a proxy keeps the stream open. Server-sent events always get a comment instead"
           schema: {"type": "string"}
         - name: positions
           in: query

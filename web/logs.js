@@ -98,7 +98,7 @@ export class LogView {
     setText(this.#status, 'Reading…');
     try {
       const response = await send(`${childPath(this.#name)}/logs?${query}`,
-          {headers: {Accept: 'text/plain'}, signal: abort.signal});
+          {headers: {Accept: 'text/plain', 'X-Brood-Keep-Alive': '1'}, signal: abort.signal});
       if (!response.ok) throw await errorOf(response);
       this.#clear();
       this.#output.toggleAttribute('data-read', true);
@@ -133,7 +133,8 @@ export class LogView {
       this.#rest = '';
     }
     this.#last?.remove();
-    for (const line of lines.slice(-lines_max)) this.#addLine(line);
+    // An empty line is a keep-alive; a line of output has at least its prefix.
+    for (const line of lines.filter(Boolean).slice(-lines_max)) this.#addLine(line);
     this.#last = this.#rest ? this.#addLine(this.#rest) : null;
     for (let extra = this.#output.childElementCount - lines_max; extra > 0; extra--)
       this.#output.firstChild.remove();

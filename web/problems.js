@@ -60,7 +60,7 @@ function awayProblem({connection, cluster, heardAt}) {
     cluster && `What is shown is from ${clockTime(heardAt)}.`,
     servers.length === 1 && 'The cluster has no other server.',
     servers.length > 1 &&
-        `Try the others. The servers are at ${servers.map((server) => server.http).join(', ')}.`
+        `Try another of its servers: ${servers.map((server) => server.http).join(', ')}.`
   ];
   return {
     key: 'away',

@@ -18,6 +18,7 @@ def outage(cluster, screenshots=None):
         shows("#health-facts", "1/1 children running")
 
         cluster.kill_node("n1")
+        shows('#problem-list [data-key="node/n1"] .problem-title', "Node n1 is")
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")
         shows('#problem-list [data-key="node/n1"] .problem-title', "is lost: db is down")
         trial.shot("node-lost")
@@ -26,7 +27,7 @@ def outage(cluster, screenshots=None):
         shows("#drawer .graphs", "Its usage is not known")
         trial.shot("node-lost-page")
         trial.go("#/child/db/logs")
-        shows(".log-status", "n1")
+        shows(".log-status", "the agent cannot be reached")
         placeholder = browser.run(
             "return getComputedStyle(document.querySelector('.log'), '::before').content;"
         )
