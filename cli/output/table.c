@@ -82,6 +82,7 @@ void table_add_format(struct table *table, const char *format, ...)
 /* Columns that a letter takes on the screen. */
 static unsigned letter_width(gunichar letter)
 {
+    if (letter < 0x80) return 1; /* spares two table searches for nearly every letter */
     if (g_unichar_iszerowidth(letter)) return 0;
     return g_unichar_iswide(letter) ? 2 : 1;
 }
@@ -141,12 +142,10 @@ char *table_format(const struct table *table, bool coloured, unsigned width)
         if (colour) g_string_append_printf(result, "\033[%um", cell->colour);
         append_cut(result, text, column + 1 == table->columns ? last : G_MAXUINT);
         if (colour) g_string_append(result, "\033[0m");
-        if (column + 1 == table->columns) {
-            g_string_append_c(result, '\n');
-        } else {
-            g_string_append_printf(result, "%*s", (int)(widths[column] - text_width(text) + GAP),
-                                   "");
-        }
+        if (column + 1 == table->columns) g_string_append_c(result, '\n');
+        else
+            for (unsigned taken = text_width(text); taken < widths[column] + GAP; taken++)
+                g_string_append_c(result, ' ');
     }
     return g_string_free(result, FALSE);
 }

@@ -6,7 +6,7 @@
 #include "cli/output/columns.h"
 
 /* How long a command waits for agents, so that an unreachable one does not delay it noticeably. */
-#define USAGE_TIMEOUT_MS 150
+#define USAGE_TIMEOUT_MS 120
 
 struct usage_query {
     const char *node, *name, *service; /* each may be NULL */
