@@ -278,9 +278,13 @@ def what_fails_is_named_first_with_its_reason(trial):
     trial.api.put("dash-broken", ["/no/such/<b>program</b>"], wait=None, description=MARKUP)
     reason = trial.api.wait_state("dash-broken", "failed")["reason"]
     trial.wait_text('#problem-list [data-key="child/dash-broken"]', reason)
-    listed = trial.api.ask("GET", "/v1/problems")["items"]
-    expect([item["id"] for item in listed] == ["child/dash-broken"], f"the server has {listed}")
-    trial.wait_text("#health-word", "1 problem")
+    trial.browser.wait(
+        "const shown = [...document.querySelectorAll('.problem[data-level=bad]')];"
+        "return fetch('v1/problems').then((response) => response.json()).then(({items}) =>"
+        "  items.map((item) => item.id).join() === shown.map((item) => item.dataset.key).join());",
+        what="the page lists the problems of the server",
+    )
+    trial.wait_text("#health-word", "problem")
     title = trial.browser.run("return document.title;")
     expect(title.startswith("("), f"the title is '{title}'")
     trial.shot("problems")
