@@ -660,10 +660,6 @@ paths:
           in: query
           description: "Only jobs that have a `failed_run`"
           schema: {"type": "boolean"}
-        - name: fetch_failed
-          in: query
-          description: "Only children whose former generation runs on because the new artifacts cannot be fetched"
-          schema: {"type": "boolean"}
         - name: supervisor
           in: query
           description: "Only children of this supervisor; 404 if there is no such supervisor"
@@ -2984,6 +2980,48 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/targets/children:
+    get:
+      operationId: listChildTargets
+      tags: ["health"]
+      summary: "List the ports of ready children for Prometheus’ HTTP service discovery"
+      description: "One target for each port. A filter that matches nothing gives an empty list."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "supervisor", "in": "query", "description": "Only children of this supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "service", "in": "query", "description": "Only replicas of this service", "schema": {"type": "string", "example": "api"}}
+        - {"name": "group", "in": "query", "description": "Only members of this group", "schema": {"type": "string", "example": "web"}}
+        - {"name": "port", "in": "query", "description": "Only the port with this label", "schema": {"type": "string", "example": "metrics"}}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/TargetGroup"}}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/targets/agents:
+    get:
+      operationId: listAgentTargets
+      tags: ["health"]
+      summary: "List the agents for Prometheus’ HTTP service discovery"
+      description: "Those of nodes that are lost or have left are omitted."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"type": "array", "items": {"$ref": "#/components/schemas/TargetGroup"}}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/events:
     get:
       operationId: streamEvents
@@ -3060,7 +3098,7 @@ paths:
       operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
-      description: "Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed. Each job with a schedule has the metrics brood_job_* of docs/schedules.md."
+      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and deployments; see docs/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed. Each job with a schedule has the metrics brood_job_* of docs/schedules.md."
       parameters:
         - name: children
           in: query
@@ -3632,6 +3670,12 @@ components:
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it"}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
+    TargetGroup:
+      type: object
+      required: ["targets", "labels"]
+      properties:
+        targets: {"type": "array", "description": "One host:port", "items": {"type": "string"}}
+        labels: {"type": "object", "description": "See docs/monitoring.md", "additionalProperties": {"type": "string"}}
     ClusterProblem:
       type: object
       required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]

@@ -36,6 +36,7 @@ http_libhttp_a_SOURCES = \
 	http/api/services.c http/api/services.h \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
+	http/api/targets.c \
 	http/api/tokens.c \
 	http/api/usage.c \
 	http/api/blobs/blob_receive.c \

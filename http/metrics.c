@@ -5,16 +5,17 @@
 #include "http/api/alarms.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/problems.h"
 #include "http/api/services.h"
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/runs.h"
 #include "raft_fsm/schedules.h"
 
 #include <string.h>
-#include <time.h>
 
 #define PEERS_MAX 16
 
@@ -100,25 +101,30 @@ static bool tally_node(const struct node_record *node, void *data)
     return true;
 }
 
-/* The state's read lock is not held: GHashTable code → count. */
-static void append_alarms(GString *out, const char *name, const char *help, GHashTable *alarms)
+struct alarm_counts {
+    GHashTable *by_code; /* static code → count */
+    uint64_t server;     /* only the alarms about this server; 0: all */
+};
+
+static void count_alarm(const Brood__Alarm *alarm, void *data)
+{
+    struct alarm_counts *counts = data;
+    if (counts->server != 0 && alarm->server != counts->server) return;
+    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(counts->by_code, alarm->code));
+    g_hash_table_insert(counts->by_code, alarm->code, GSIZE_TO_POINTER(count + 1));
+}
+
+static void append_by_code(GString *out, const char *name, const char *help, GHashTable *by_code)
 {
     GHashTableIter iterator;
     gpointer code, count;
 
     append_head(out, name, "gauge", help);
-    g_hash_table_iter_init(&iterator, alarms);
+    g_hash_table_iter_init(&iterator, by_code);
     while (g_hash_table_iter_next(&iterator, &code, &count)) {
         g_string_append_printf(out, "%s{code=\"%s\"} %zu\n", name, (const char *)code,
                                GPOINTER_TO_SIZE(count));
     }
-}
-
-static void count_alarm(const Brood__Alarm *alarm, void *data)
-{
-    GHashTable *alarms = data;
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(alarms, alarm->code));
-    g_hash_table_insert(alarms, alarm->code, GSIZE_TO_POINTER(count + 1));
 }
 
 static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
@@ -132,42 +138,55 @@ static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
                  tolerance->nodes_at_risk);
 }
 
-static void append_state(GString *out, struct request *request)
+/* What each server has. A follower leaves out the alarms that its state may no longer justify. */
+static void append_alarms(GString *out, struct request *request)
+{
+    struct http_thread *thread = request->thread;
+    g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autoptr(GHashTable) warnings = g_hash_table_new(g_str_hash, g_str_equal);
+    uint64_t only_server = thread->status.leads ? 0 : thread->server->options.server_id;
+
+    const struct state *state = request_read_lock(request);
+    uint64_t kills = state_kill_count(state);
+    alarms_each(thread, state, count_alarm, &(struct alarm_counts){alarms, only_server});
+    message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
+    warnings_each(thread, state, tolerance, count_alarm, &(struct alarm_counts){warnings, 0});
+    request_read_unlock(request);
+    append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
+                 request->shown_index);
+    append_value(out, "brood_stops_killed_total", "counter",
+                 "Stops that had to kill: the child did not end within its shutdown_ms.", kills);
+    append_by_code(out, "brood_alarms",
+                   "Alarms as in GET /v1/cluster, by code; on a follower only those about itself.",
+                   alarms);
+    append_by_code(out, "brood_warnings", "Warnings as in GET /v1/cluster, by code.", warnings);
+    append_tolerance(out, tolerance);
+}
+
+static void append_counts(GString *out, struct request *request)
 {
     static const char *const node_states[] = {"ready",   "silent",  "lost", "draining",
                                               "drained", "leaving", "left"};
     g_autoptr(GHashTable) nodes = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) warnings = g_hash_table_new(g_str_hash, g_str_equal);
     struct tally tally = {.nodes = nodes};
     size_t children[CHILD_STATES];
 
     tally.state = request_read_lock(request);
     state_child_counts(tally.state, children, G_N_ELEMENTS(children));
     state_each_node(tally.state, NULL, tally_node, &tally);
-    uint64_t kills = state_kill_count(tally.state);
-    alarms_each(request->thread, tally.state, count_alarm, alarms);
-    message_autofree Brood__Tolerance *tolerance =
-        cluster_leases_tolerance(request->thread, tally.state);
-    warnings_each(request->thread, tally.state, tolerance, count_alarm, warnings);
     struct tls_identity agent =
         agent_certificates_first(request->thread->server->agent_certificates, tally.state);
     request_read_unlock(request);
-    if (agent.role != TLS_NOBODY && request->thread->status.leads) {
-        append_head(out, "brood_agent_certificate_days_left", "gauge",
-                    "Until the first of the agents' certificates expires; on the leader.");
-        g_string_append_printf(out, "brood_agent_certificate_days_left %.2f\n",
-                               (double)(agent.expires_s - time(NULL)) / 86400);
+    if (agent.role != TLS_NOBODY) {
+        append_value(out, "brood_agent_certificate_expiry_timestamp_seconds", "gauge",
+                     "When the first of the agents' certificates expires.",
+                     (uint64_t)agent.expires_s);
     }
-    append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
-                 request->shown_index);
     append_head(out, "brood_children", "gauge", "Children by state.");
     for (int state = 0; state < CHILD_STATES; state++) {
         g_string_append_printf(out, "brood_children{state=\"%s\"} %zu\n",
                                render_child_state((Brood__ChildState)state), children[state]);
     }
-    append_value(out, "brood_stops_killed_total", "counter",
-                 "Stops that had to kill: the child did not end within its shutdown_ms.", kills);
     append_head(out, "brood_nodes", "gauge", "Nodes by state.");
     for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++) {
         g_string_append_printf(
@@ -178,19 +197,31 @@ static void append_state(GString *out, struct request *request)
         out, "brood_nodes_set_aside", "gauge",
         "Nodes set aside: lost repeatedly, their agent hangs, or children fail only there.",
         tally.aside);
-    append_alarms(out, "brood_alarms",
-                  "Alarms as in GET /v1/cluster, by code; none of a code: no line.", alarms);
-    append_alarms(out, "brood_warnings", "The same for warnings.", warnings);
-    append_tolerance(out, tolerance);
 }
 
-/* The leader alone knows which servers respond. */
+/* No subject needs escaping: each is a valid name or a number. */
+static void append_problems(GString *out, struct request *request)
+{
+    message_autofree Brood__ClusterProblems *problems = problems_find(request);
+    append_head(out, "brood_problems", "gauge", "Problems as in GET /v1/problems, by code.");
+    for (size_t i = 0; i < problems->n_counts; i++) {
+        g_string_append_printf(out, "brood_problems{code=\"%s\"} %u\n", problems->counts[i]->key,
+                               problems->counts[i]->value);
+    }
+    append_head(out, "brood_problem", "gauge", "1 for each item of GET /v1/problems.");
+    for (size_t i = 0; i < problems->n_items; i++) {
+        const Brood__ClusterProblem *problem = problems->items[i];
+        g_string_append_printf(
+            out, "brood_problem{id=\"%s\",code=\"%s\",subject_type=\"%s\",subject=\"%s\"} 1\n",
+            problem->id, problem->code, problem->subject_type, problem->subject);
+    }
+}
+
 static void append_servers(GString *out, struct request *request)
 {
     struct server_peer peers[PEERS_MAX];
     size_t count = server_status_peers(request->thread->plane->status, peers, PEERS_MAX);
 
-    if (!request->thread->status.leads) return;
     append_head(out, "brood_server_up", "gauge",
                 "1 when a server answers the leader, which alone has these lines.");
     for (size_t i = 0; i < count; i++) {
@@ -219,14 +250,12 @@ static void append_interventions(GString *out, const struct server_status *statu
     }
 }
 
-/* It may be negative: expired. */
 static void append_certificate(GString *out, const struct server_status *status)
 {
     if (status->certificate_good_until != 0) {
-        append_head(out, "brood_certificate_days_left", "gauge",
-                    "Until this server's certificate, or its authority, expires.");
-        g_string_append_printf(out, "brood_certificate_days_left %.2f\n",
-                               (double)(status->certificate_good_until - time(NULL)) / 86400);
+        append_value(out, "brood_certificate_expiry_timestamp_seconds", "gauge",
+                     "When this server's certificate, or its authority, expires.",
+                     (uint64_t)status->certificate_good_until);
     }
     append_value(out, "brood_credentials_refused", "gauge",
                  "1 when new files with a certificate or secrets are not good, and not in force.",
@@ -250,8 +279,8 @@ static void append_raft(GString *out, const struct server_status *status)
                  "1 when writes are refused for want of room, 2 when nearly all changes are.",
                  (uint64_t)status->disk.level);
     append_certificate(out, status);
-    append_value(out, "brood_raft_term", "counter", "Raft's term.", status->term);
-    append_value(out, "brood_raft_commit_index", "counter", "Raft's commit index.",
+    append_value(out, "brood_raft_term", "gauge", "Raft's term.", status->term);
+    append_value(out, "brood_raft_commit_index", "gauge", "Raft's commit index.",
                  status->commit_raft_index);
     append_value(out, "brood_log_entries", "gauge", "Entries of Raft's log that are kept.",
                  status->log_entries);
@@ -272,8 +301,8 @@ static void append_raft(GString *out, const struct server_status *status)
                    status->longest_turn_processor_us);
     append_interventions(out, status);
     if (status->last_contact_ms != UINT64_MAX) {
-        append_value(out, "brood_leader_last_contact_milliseconds", "gauge",
-                     "Since the leader was last heard.", status->last_contact_ms);
+        append_seconds(out, "brood_leader_last_contact_seconds", "Since the leader was last heard.",
+                       status->last_contact_ms * 1000);
     }
 }
 
@@ -369,6 +398,48 @@ static void append_services(GString *out, struct request *request)
         g_string_append(out, lines[i]->str);
         g_string_free(lines[i], TRUE);
     }
+}
+
+/* ------------------------------------------------------------------ deployments */
+
+struct deployment_metrics {
+    GString *steps, *done; /* a metric's lines must be contiguous */
+    unsigned running, paused, awaiting_promotion;
+};
+
+static bool write_deployment(const struct deployment *deployment, void *data)
+{
+    struct deployment_metrics *metrics = data;
+    const Brood__Deployment *head = deployment->head;
+    if (head->state == DEPLOYMENT(RUNNING)) metrics->running++;
+    else if (head->awaits_promotion) metrics->awaiting_promotion++;
+    else metrics->paused++;
+    g_autofree char *labels = g_strdup_printf("{id=\"%s\",supervisor=\"%s\"}", head->id,
+                                              head->supervisor != NULL ? head->supervisor : "");
+    g_string_append_printf(metrics->steps, "brood_deployment_steps%s %zu\n", labels,
+                           deployment->step_count);
+    g_string_append_printf(metrics->done, "brood_deployment_steps_done%s %zu\n", labels,
+                           deployment->by_state[STEP(DONE)]);
+    return true;
+}
+
+static void append_deployments(GString *out, struct request *request)
+{
+    g_autoptr(GString) steps = g_string_new(NULL), done = g_string_new(NULL);
+    struct deployment_metrics metrics = {.steps = steps, .done = done};
+    state_each_active_deployment(request_read_lock(request), write_deployment, &metrics);
+    request_read_unlock(request);
+    append_head(out, "brood_deployments", "gauge", "Deployments that have not ended, by state.");
+    g_string_append_printf(out,
+                           "brood_deployments{state=\"running\"} %u\n"
+                           "brood_deployments{state=\"paused\"} %u\n"
+                           "brood_deployments{state=\"awaiting_promotion\"} %u\n",
+                           metrics.running, metrics.paused, metrics.awaiting_promotion);
+    append_head(out, "brood_deployment_steps", "gauge",
+                "Steps of a deployment that has not ended.");
+    g_string_append(out, steps->str);
+    append_head(out, "brood_deployment_steps_done", "gauge", "Those of them that are done.");
+    g_string_append(out, done->str);
 }
 
 /* ------------------------------------------------------------------ schedules */
@@ -501,11 +572,17 @@ void metrics_get(struct request *request)
     if (!request_flag(request, "children", &with_children)) return;
     GString *out = g_string_sized_new(8192);
     const struct server_status *status = http_thread_status(request->thread);
-    append_state(out, request);
-    append_services(out, request);
-    append_schedules(out, request);
-    if (with_children) append_children(out, request);
-    append_servers(out, request);
+    append_alarms(out, request);
+    /* A follower's state can be arbitrarily old, and would then hide a problem or invent one. */
+    if (status->leads) {
+        append_problems(out, request);
+        append_counts(out, request);
+        append_deployments(out, request);
+        append_services(out, request);
+        append_schedules(out, request);
+        if (with_children) append_children(out, request);
+        append_servers(out, request);
+    }
     append_raft(out, status);
     append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
                  proposals_waiting(request->thread->plane->proposals));

@@ -41,8 +41,8 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/children", READ, EACH, .where = ON_LEADER_OR_STALE, .handle = children_list,
           .interest = children_interest,
-          .parameters = {"supervisor", "service", "group", "node", "state", "prefix",
-                         "fetch_failed", "failed_run", PAGES}),
+          .parameters = {"supervisor", "service", "group", "node", "state", "prefix", "failed_run",
+                         PAGES}),
     ROUTE(GET, CHILD, READ, CHILD, .where = ON_LEADER_OR_STALE, .handle = children_get,
           .interest = child_interest, .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, .where = ON_LEADER, .handle = children_put,
@@ -185,6 +185,10 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/problems", READ, EACH, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
           .handle = problems_list),
+    ROUTE(GET, "/v1/targets/children", READ, EACH, .where = ON_LEADER_OR_STALE,
+          .handle = targets_children, .parameters = {"supervisor", "service", "group", "port"}),
+    ROUTE(GET, "/v1/targets/agents", READ, ANY, .where = ON_LEADER_OR_STALE,
+          .handle = targets_agents),
 
     ROUTE(GET, "/v1/events", READ, EACH, .where = HERE, .handle = events_get,
           .parameters = {"after", "topic", "name", "follow"}),

@@ -105,7 +105,7 @@ void problem_search_add_alarm(struct problem_search *search, const Brood__Alarm 
     qualify_id(problem);
     problem->alarm = true;
     problem->detail = g_strdup(alarm->detail);
-    problem->advice = g_strdup(alarm->advice);
+    problem->advice = g_strdup(alarm->advice != NULL ? alarm->advice : "brood cluster");
 }
 
 static bool judge_node(const struct node_record *node, void *data)

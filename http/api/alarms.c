@@ -57,11 +57,11 @@ static const struct {
     {"schedules_ahead", "correct the servers' clocks; then 'brood resume JOB' for each such job"},
 };
 
-static const char *advice_for(const char *code)
+const char *alarm_advice(const char *code)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(advices); i++)
         if (strcmp(advices[i].code, code) == 0) return advices[i].advice;
-    return "brood cluster";
+    return NULL;
 }
 
 static void raise_alarm(const struct alarms *alarms, const char *code, const char *format, ...)
@@ -75,7 +75,7 @@ static void raise_alarm(const struct alarms *alarms, const char *code, const cha
     Brood__Alarm alarm = BROOD__ALARM__INIT;
     alarm.code = (char *)code;
     alarm.detail = text;
-    if (!alarms->are_warnings) alarm.advice = (char *)advice_for(code);
+    if (!alarms->are_warnings) alarm.advice = (char *)alarm_advice(code);
     alarm.has_server = alarms->server != 0;
     alarm.server = alarms->server;
     alarm.node = (char *)alarms->node;

@@ -15,5 +15,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
  * expect. `tolerance` is that of cluster_leases_tolerance. */
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Tolerance *tolerance, alarm_function *each, void *data);
+/* What an operator should do about an alarm; static. NULL for an unknown code. */
+const char *alarm_advice(const char *code);
 
 #endif

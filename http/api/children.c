@@ -76,9 +76,8 @@ struct scan {
     const struct state *state;
     const struct waiter_interest *filter;
     const Brood__Token *token;
-    bool fetch_failed; /* only those that run on without their new artifacts */
-    bool failed_run;   /* only jobs with an open failure */
-    GArray *found;     /* struct child_view */
+    bool failed_run; /* only jobs with an open failure */
+    GArray *found;   /* struct child_view */
     size_t scanned;
     const char *last; /* borrowed from the state; copied before the lock is given up */
     bool end;
@@ -104,8 +103,6 @@ static bool scan_child(const struct child_record *child, void *data)
         (filter->group != NULL && !child_in_group(child, filter->group))) {
         return true;
     }
-    if (scan->fetch_failed && (child->prefetch == NULL || child->prefetch->error == NULL))
-        return true;
     if (scan->failed_run && child->rare->failed_run == 0) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view view = child_view_acquire(scan->state, child);
@@ -165,18 +162,16 @@ void children_list(struct request *request)
 {
     struct waiter_interest filter;
     struct list list;
-    bool first = true, room = true, fetch_failed = false, failed_run = false;
+    bool first = true, room = true, failed_run = false;
     uint64_t index = 0;
 
     if (!children_interest(request, &filter) || !children_check_supervisor(request) ||
-        !request_flag(request, "fetch_failed", &fetch_failed) ||
         !request_flag(request, "failed_run", &failed_run) || !list_open(&list, request))
         return;
     g_autofree char *after = g_strdup(list.after);
     for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
         GArray *found = child_views_new();
         scan = (struct scan){.filter = &filter, .found = found, .end = true};
-        scan.fetch_failed = fetch_failed;
         scan.failed_run = failed_run;
         scan.token = request->caller.rules;
         scan.state = request_read_lock(request);

@@ -56,6 +56,8 @@ bool blobs_receive(struct request *request, struct fault *fault);
 void blobs_respond(struct request *request, unsigned status);
 /* problems.c */
 route_handler problems_list;
+/* targets.c */
+route_handler targets_children, targets_agents;
 /* snapshot.c */
 route_handler snapshot_get;
 /* tokens.c */

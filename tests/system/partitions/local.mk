@@ -17,5 +17,5 @@ EXTRA_DIST += tests/system/partitions/run
 .PHONY: partitions
 partitions: all
 	$(top_srcdir)/tests/system/partitions/run --build .
-EXTRA_DIST += tests/system/partitions/proxies tests/system/partitions/planned_stops \
+EXTRA_DIST += tests/system/partitions/alerts tests/system/partitions/proxies tests/system/partitions/planned_stops \
 	tests/system/partitions/floating_ip tests/system/partitions/database tests/system/partitions/every_second

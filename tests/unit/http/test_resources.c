@@ -1,3 +1,4 @@
+#include "http/api/alarms.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -354,6 +355,39 @@ START_TEST(metrics_name_each_child_on_request)
 }
 END_TEST
 
+START_TEST(a_problem_is_both_listed_and_a_metric)
+{
+    expect(201, "PUT", "/v1/children/web", SPEC);
+    settle("web"); /* there is no node */
+    struct response *response = expect(200, "GET", "/v1/problems", NULL);
+    ck_assert_str_eq(text_of(response->json, "items/0/id"), "child/web");
+    const char *text = expect(200, "GET", "/metrics", NULL)->body;
+    ck_assert_ptr_nonnull(strstr(text, "\nbrood_problems{code=\"child_down\"} 1\n"));
+    ck_assert_ptr_nonnull(strstr(text, "\nbrood_problem{id=\"child/web\",code=\"child_down\","
+                                       "subject_type=\"child\",subject=\"web\"} 1\n"));
+    expect(200, "POST", "/v1/children/web/stop", NULL);
+    ck_assert_ptr_null(text_of(expect(200, "GET", "/v1/problems", NULL)->json, "items/0/id"));
+    ck_assert_ptr_null(strstr(expect(200, "GET", "/metrics", NULL)->body, "\nbrood_problem"));
+}
+END_TEST
+
+START_TEST(each_alarm_of_a_server_has_its_own_advice)
+{
+    g_autofree char *source = NULL;
+    g_autoptr(GRegex) raised =
+        g_regex_new("raise_alarm\\(\\s*(?!&?warnings)[&\\w]+, \"(\\w+)\"", 0, 0, NULL);
+    g_autoptr(GMatchInfo) match = NULL;
+    unsigned count = 0;
+    ck_assert(g_file_get_contents(ALARMS, &source, NULL, NULL));
+    for (g_regex_match(raised, source, 0, &match); g_match_info_matches(match); count++) {
+        g_autofree char *code = g_match_info_fetch(match, 1);
+        ck_assert_msg(alarm_advice(code) != NULL, "%s has no advice", code);
+        g_match_info_next(match, NULL);
+    }
+    ck_assert_uint_ge(count, 20);
+}
+END_TEST
+
 TCase *resources_tests(void)
 {
     TCase *tests = tcase_create("resources");
@@ -372,6 +406,8 @@ TCase *resources_tests(void)
     tcase_add_test(tests, a_manifest_is_applied_whole_or_not_at_all);
     tcase_add_test(tests, the_server_reports_its_health);
     tcase_add_test(tests, a_failure_text_cut_within_a_character_is_still_utf8);
+    tcase_add_test(tests, a_problem_is_both_listed_and_a_metric);
+    tcase_add_test(tests, each_alarm_of_a_server_has_its_own_advice);
     tcase_add_test(tests, metrics_name_each_child_on_request);
     return tests;
 }

@@ -34,7 +34,7 @@ def a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
     due_times = record.read_text().split()
     expect_equal(due_times, sorted(set(due_times)), "the due times that ran")
     expect_equal(schedule["started"], len(due_times), "runs that were started")
-    metrics = cluster.get("/metrics").text
+    metrics = cluster.get("/metrics", server=cluster.wait_leader()).text
     labels = '{name="tick",supervisor="default"}'
     expect(f"brood_job_suspended{labels} 1" in metrics, metrics)
     expect(f"brood_job_last_success_timestamp_seconds{labels} 0" not in metrics, metrics)

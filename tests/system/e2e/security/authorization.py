@@ -26,7 +26,7 @@ ALLOWED = {
         GET usage,
         GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
-        GET problems""",
+        GET problems, GET targets/children, GET targets/agents""",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},

@@ -345,13 +345,11 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
         10 * cluster.slow,
         0.1,
     )
-    expect_equal(
-        cluster.server(1).metrics(
-            "brood_certificate_days_left", "brood_agent_certificate_days_left"
-        ),
-        (10, 20),
-        "days left",
+    expiries = cluster.server(1).metrics(
+        "brood_certificate_expiry_timestamp_seconds",
+        "brood_agent_certificate_expiry_timestamp_seconds",
     )
+    expect_equal([round((at - time.time()) / 86400) for at in expiries], [10, 20], "days left")
 
     check_other_node(cluster)
 

@@ -1,0 +1,49 @@
+# Prometheus alert rules for brood; see monitoring.md in its documentation. Scrape all servers of a cluster in one job.
+#
+# The critical alerts fire when `brood status` fails, and only then, apart from their delays. They hold no rules of
+# their own: the servers decide what a problem is.
+groups:
+  - name: brood
+    rules:
+      # Only the leader has this metric. The range and the aggregation keep the alert firing while the leader changes,
+      # and when the code does, as from node_silent to node_lost.
+      - alert: BroodProblem
+        expr: max without (instance, code) (max_over_time(brood_problem[1m]))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Problem: {{ $labels.id }}"
+          description: "`brood status` has the details and the advice."
+
+      # What only a follower knows, such as its disk. One that is cut off is the leader's problem server_unreachable.
+      - alert: BroodFollowerAlarm
+        expr: >
+          brood_alarms{code!~"no_leader|leader_silent"}
+          and ignoring (code) brood_leader == 0
+          and ignoring (code) brood_has_leader == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "server {{ $labels.instance }}: {{ $labels.code }}"
+          description: "`brood status` has the details and the advice."
+
+      - alert: BroodNoLeader
+        expr: max without (instance) (brood_leader) == 0 or absent(brood_leader)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No server that Prometheus reaches is the leader, so other problems are not known"
+
+      - alert: BroodServerNotScraped
+        expr: up{job="brood"} == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus cannot scrape the server {{ $labels.instance }}"
+
+      - alert: BroodOutageWouldStopChildren
+        expr: max without (instance) (brood_nodes_at_risk) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} nodes would stop their children in an outage of the servers"
