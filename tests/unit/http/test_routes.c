@@ -31,7 +31,11 @@ START_TEST(a_read_that_blocks_says_for_what)
         bool reads =
             routes[i].method == HTTP_GET && (routes[i].where == ON_LEADER_OR_STALE ||
                                              g_str_has_suffix(routes[i].pattern, "/assignments"));
-        ck_assert_msg(reads == (routes[i].interest != NULL), "%s", routes[i].pattern);
+        /* Problems also change with the time, and Prometheus polls for its targets. */
+        bool is_polled = g_str_equal(routes[i].pattern, "/v1/problems") ||
+                         g_str_has_prefix(routes[i].pattern, "/v1/targets/");
+        ck_assert_msg((reads && !is_polled) == (routes[i].interest != NULL), "%s",
+                      routes[i].pattern);
         ck_assert_msg(routes[i].interest == NULL || routes[i].method == HTTP_GET, "%s",
                       routes[i].pattern);
     }
