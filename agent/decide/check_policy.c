@@ -13,7 +13,7 @@
  * fault. */
 #define LATE_MS 1000
 #define GRACE_MS 2000
-#define STOPPING_MS 90000 /* no health checks for this long after STOPPING=1 */
+#define STOPPING_MS 90000 /* to exit after STOPPING=1; systemd's default stop timeout */
 
 static const struct check_decision nothing = {.verdict = CHECK_WAIT};
 
@@ -116,7 +116,8 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
                 details.start_period_ms == check->start_period_ms;
     check->probe_limit_ms = details.probe_limit_ms;
     check->failures_max = details.failures_max;
-    if (same) return;
+    if (same || (check->stopping && phase == CHECK_HEALTH)) return;
+    check->stopping = false;
     check->phase = phase;
     check->means = details.means;
     check->interval_ms = details.interval_ms;
@@ -174,6 +175,14 @@ static struct check_decision fail_watchdog(struct check *check, bool triggered)
     return decision;
 }
 
+static struct check_decision fail_stop(struct check *check)
+{
+    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+    g_strlcpy(decision.reason, "it sent STOPPING=1 and did not exit in time",
+              sizeof decision.reason);
+    return decision;
+}
+
 struct check_decision check_due(struct check *check, uint64_t now_ms)
 {
     if (check->text_due_ms <= now_ms) {
@@ -183,9 +192,10 @@ struct check_decision check_due(struct check *check, uint64_t now_ms)
         return (struct check_decision){.verdict = CHECK_REPORT};
     }
     if (check->limit_ms <= now_ms && now_ms - check->limit_ms >= LATE_MS) {
-        bool watchdog = check->phase == CHECK_HEALTH;
+        bool watchdog = check->phase == CHECK_HEALTH && !check->stopping;
         check->limit_ms = now_ms + (watchdog ? check->timeout_ms : GRACE_MS);
     }
+    if (check->limit_ms <= now_ms && check->stopping) return fail_stop(check);
     if (check->limit_ms <= now_ms)
         return check->phase == CHECK_READINESS ? fail_start(check) : fail_watchdog(check, false);
     if (check->next_ms <= now_ms) {
@@ -208,14 +218,10 @@ static struct check_decision explain(struct check *check, uint64_t now_ms)
 struct check_decision check_probe_done(struct check *check, bool good, const char *why,
                                        uint64_t now_ms)
 {
-    if (check->phase == CHECK_QUIET || !is_probed(check)) return nothing;
+    if (check->phase == CHECK_QUIET || check->stopping || !is_probed(check)) return nothing;
     if (good && check->phase == CHECK_READINESS) {
         check->next_ms = check->limit_ms = NEVER;
         return (struct check_decision){.verdict = CHECK_PASSED};
-    }
-    if (check->phase == CHECK_HEALTH && now_ms < check->leaving_ms) {
-        check->next_ms = check->leaving_ms;
-        return nothing;
     }
     if (good) check->start_end_ms = 0;
     bool counts = !good && now_ms >= check->start_end_ms;
@@ -254,16 +260,17 @@ struct check_decision check_notified(struct check *check, const struct notify_me
         if (check->text_due_ms != NEVER) check->text_due_ms = now_ms;
         return (struct check_decision){.verdict = CHECK_PASSED};
     }
-    if (message->stopping) {
-        check->leaving_ms = now_ms + STOPPING_MS;
-        if (check->next_ms != NEVER) check->next_ms = check->leaving_ms;
-        if (check->means == CHECK_NOTIFY)
-            check->limit_ms = now_ms + MAX(check->timeout_ms, (uint64_t)STOPPING_MS);
-        return nothing;
+    /* It is out of discovery from now on, so it must not stay in this state for ever. */
+    if (message->stopping && !check->stopping) {
+        check->stopping = true;
+        check->next_ms = NEVER;
+        check->limit_ms = now_ms + MAX(check->timeout_ms, (uint64_t)STOPPING_MS);
     }
+    if (check->stopping) check->limit_ms = MAX(check->limit_ms, now_ms + message->extend_ms);
     if (check->means != CHECK_NOTIFY) return nothing;
     if (message->trigger) return fail_watchdog(check, true);
-    if (message->alive) check->limit_ms = MAX(check->limit_ms, now_ms + check->timeout_ms);
+    if (message->alive && !check->stopping)
+        check->limit_ms = MAX(check->limit_ms, now_ms + check->timeout_ms);
     return nothing;
 }
 

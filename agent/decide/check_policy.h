@@ -34,7 +34,7 @@ struct check {
     uint64_t begun_ms;               /* the last probe */
     uint64_t wait_ms;                /* READINESS: before the next one */
     uint64_t explain_ms;             /* READINESS: a failed probe is reported from then on */
-    uint64_t leaving_ms;             /* after STOPPING=1: no checks until then */
+    bool stopping;                   /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
     uint64_t limit_ms;               /* when timeout_ms ends; UINT64_MAX: never */
     uint64_t start_end_ms;           /* end of the start period; 0 after the first success */
     uint32_t failed;                 /* probes in a row */

@@ -240,13 +240,34 @@ START_TEST(a_child_that_says_that_it_stops_is_left_alone_for_a_while)
     notified("STOPPING=1", now_ms);
     expect_verdict(check_probe_done(&check, false, "refused", now_ms + 1), CHECK_WAIT);
     ck_assert_uint_eq(check_deadline_ms(&check), now_ms + 90000);
-    now_ms += 90000;
-    expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
-    expect_verdict(check_probe_done(&check, false, "refused", now_ms), CHECK_FAILED);
+    expect_verdict(check_due(&check, now_ms + 90000), CHECK_FAILED);
     set_up();
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
     notified("STOPPING=1", 100), notified("WATCHDOG=1", 200);
     ck_assert_uint_eq(check_deadline_ms(&check), 90100);
+}
+END_TEST
+
+START_TEST(a_child_that_announces_its_stop_and_stays_fails)
+{
+    check_enter(&check, CHECK_HEALTH, &spec, 0, 0, 0); /* it has no health check */
+    notified("STOPPING=1", 100), notified("STOPPING=1", 50000);
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 60000);
+    notified("WATCHDOG=1", 90000);
+    ck_assert_uint_eq(check_deadline_ms(&check), 90100);
+    notified("EXTEND_TIMEOUT_USEC=5000000", 90000);
+    expect_verdict(check_due(&check, 94999), CHECK_WAIT);
+    expect_failure(check_due(&check, 95000), BROOD__CHILD_STATUS__FAILURE__HEALTH,
+                   "it sent STOPPING=1 and did not exit in time");
+}
+END_TEST
+
+START_TEST(a_requested_stop_replaces_the_deadline_of_an_announced_one)
+{
+    check_enter(&check, CHECK_HEALTH, &spec, 0, 0, 0);
+    notified("STOPPING=1", 100);
+    check_enter(&check, CHECK_QUIET, &spec, 0, 0, 200);
+    ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
 }
 END_TEST
 
@@ -323,6 +344,8 @@ Suite *suite_check_policy(void)
     tcase_add_test(tests, an_agent_that_was_halted_itself_accuses_nobody);
     tcase_add_test(tests, a_new_agent_hears_first_what_was_said_before);
     tcase_add_test(tests, a_child_that_says_that_it_stops_is_left_alone_for_a_while);
+    tcase_add_test(tests, a_child_that_announces_its_stop_and_stays_fails);
+    tcase_add_test(tests, a_requested_stop_replaces_the_deadline_of_an_announced_one);
     tcase_add_test(tests, what_is_quiet_is_not_judged);
     tcase_add_test(tests, new_details_of_a_check_hold_from_now_on);
     tcase_add_test(tests, a_status_is_told_at_once_and_then_now_and_then);
