@@ -52,6 +52,13 @@ static enum MHD_Result join_forwarded_for(void *data, enum MHD_ValueKind kind, c
     return MHD_YES;
 }
 
+/* A proxy on this machine connects locally for its remote clients, whether it is trusted or not. */
+static bool is_from_this_machine(const struct request *request)
+{
+    return connections_is_local(request->connection) &&
+           request_header(request, "X-Forwarded-For") == NULL;
+}
+
 static void read_address(struct request *request)
 {
     const char *from = request->forwarded ? request_header(request, GATE_FROM_HEADER) : NULL;
@@ -213,7 +220,7 @@ static bool check_route(const struct request *request, const struct state *state
         return kind == BROOD__TOKEN__KIND__SERVER || need(request, "a server's certificate", fault);
     case RIGHT_BOOTSTRAP: /* a server that forwards it has checked the same */
         return request->from_server || request->certificate.role == TLS_CLIENT ||
-               (connections_is_local(request->connection) && !request->caller.proxied) ||
+               is_from_this_machine(request) ||
                fault_set(fault, FAULT_FORBIDDEN, "",
                          "the first token needs a request from the server's own machine, or a "
                          "client certificate");

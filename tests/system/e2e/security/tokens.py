@@ -285,6 +285,10 @@ def the_first_token_is_given_once_and_a_wrong_clock_destroys_none(cluster):
     cluster.url, cluster.environment = lambda _: f"http://{server.http}", {}
     cluster.start()
     unauthorized(cluster.get("/v1/children", headers=bearer("x" * 40)), "brood token bootstrap")
+    proxied = cluster.request(
+        "POST", "/v1/tokens/bootstrap", headers={"X-Forwarded-For": "10.0.0.7"}
+    )
+    expect_equal(proxied.status, 403, "bootstrap through a proxy on the server's machine")
     files = [os.path.join(cluster.directory, f"first-{i}") for i in range(4)]
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         codes = sorted(
