@@ -49,11 +49,11 @@ static bool confirm_end(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "?stale");
     g_auto(api_response) response = {0};
-    bool found = api_get(api, path, &response);
+    api_get(api, path, &response);
     if (json_is(response.json, "state", "completed") || json_is(response.json, "state", "failed"))
         fprintf(stderr, "brood: '%s' has %s\n", name, json_string(response.json, "state"));
-    else if (found || response.exit_code == EXIT_NO_SERVER) return false;
-    else fprintf(stderr, "brood: '%s' was removed\n", name);
+    else if (response.status == 404) fprintf(stderr, "brood: '%s' was removed\n", name);
+    else return false; /* the next request for the output reports an error that persists */
     return true;
 }
 
