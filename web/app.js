@@ -318,6 +318,12 @@ function updateProblem(item, problem) {
   button.onclick = () => problemAction(problem.action);
 }
 
+// Not a child that was stopped or has completed, nor a job between two runs.
+function isExpectedToRun({state, schedule, spec}) {
+  const isJob = Boolean(schedule) || spec.restart === 'temporary';
+  return !['stopped', 'completed', 'scheduled'].includes(state) && !(isJob && state === 'failed');
+}
+
 let announced = '';
 function drawHealth(problems, total) {
   const health = healthOf(store, problems);
@@ -330,14 +336,13 @@ function drawHealth(problems, total) {
   const servers = store.cluster?.servers ?? [];
   const leader = store.leaderless ? null : store.cluster?.leader?.id;
   const up = servers.filter((server) => server.reachable !== false).length;
-  let running = 0;
-  for (const child of store.children.values())
-    if (child.state === 'running') running += 1;
+  const expected = [...store.children.values()].filter(isExpectedToRun);
+  const running = expected.filter((child) => child.state === 'running').length;
   const facts = store.away ? [`last response at ${clockTime(store.heardAt)}`] : [
     leader ? `server ${leader} leads` : '',
     leader ? `${up}/${servers.length} servers up` : plural(servers.length, 'server'),
     nodesFact(store.nodes),
-    `${formatNumber(running)}/${formatNumber(store.children.size)} children running`
+    `${formatNumber(running)}/${formatNumber(expected.length)} children running`
   ].filter(Boolean);
   const box = document.getElementById('health-facts');
   if (box.children.length !== facts.length)

@@ -88,6 +88,7 @@ export class ChildDrawer extends Drawer {
     if (this.tab === 'overview') this.#drawOverview(child);
     else if (this.tab === 'spec') this.#drawSpec(child);
     else if (this.tab === 'runs') this.#loadRuns(child);
+    else this.#logs?.setChild(child);
   }
 
   #drawMissing() {

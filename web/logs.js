@@ -43,6 +43,8 @@ export class LogView {
   #epochs = new Set(); // that #epoch offers
   #rest = ''; // a line that has not ended yet
   #last = null; // its element
+  #following = false; // a response is open, and more may come
+  #unreachable = false; // the child's node
   #process = ''; // the epoch and incarnation of the last line
 
   constructor(name) {
@@ -74,6 +76,16 @@ export class LogView {
     this.#abort?.abort();
   }
 
+  // The server keeps the response open while the child's node is silent or lost.
+  setChild({state}) {
+    this.#unreachable = state === 'unknown' || state === 'lost';
+    if (this.#following) this.#showFollowing();
+  }
+
+  #showFollowing() {
+    setText(this.#status, this.#unreachable ? 'Its node does not respond' : 'Live');
+  }
+
   // The latest output comes from one node. The events tell where the earlier output is.
   async loadEpochs() {
     const page = await read(`${childPath(this.#name)}/events?limit=1000`).catch(() => null);
@@ -95,6 +107,7 @@ export class LogView {
         (epoch ? `epoch=${epoch}` : 'follow');
     if (this.#query !== query) this.#clear();
     this.#query = query;
+    this.#following = false;
     setText(this.#status, 'Reading…');
     try {
       const response = await send(`${childPath(this.#name)}/logs?${query}`,
@@ -102,7 +115,9 @@ export class LogView {
       if (!response.ok) throw await errorOf(response);
       this.#clear();
       this.#output.toggleAttribute('data-read', true);
-      setText(this.#status, epoch ? '' : 'Live');
+      this.#following = !epoch;
+      if (epoch) setText(this.#status, '');
+      else this.#showFollowing();
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       for (let part; !(part = await reader.read()).done && !abort.signal.aborted;)
         this.#append(part.value);
@@ -114,6 +129,7 @@ export class LogView {
       setText(this.#status,
           error instanceof TypeError ? 'This server cannot be reached' : error.message);
     }
+    this.#following = false;
     this.#timer = setTimeout(() => this.#open(), retry_ms);
   }
 

@@ -98,7 +98,7 @@ export class NodeDrawer extends Drawer {
         node.memory_bytes ? `${committed} of ${formatBytes(node.memory_bytes)}` : committed
       ],
       ['Weight', formatNumber(node.weight)],
-      ['Witness', this.#store.cluster.witnesses?.includes(node.name) ? 'yes' : 'no'],
+      ['Witness', this.#store.cluster?.witnesses?.includes(node.name) ? 'yes' : 'no'],
       ['Containment', node.containment],
       ['Version', node.version],
     ];

@@ -12,12 +12,19 @@ def outage(cluster, screenshots=None):
         trial.wait_text(selector, text, seconds=30 * cluster.slow)
 
     cluster.put({"name": "db", "command": ["/bin/sleep", "1000"]})
+    cluster.put({"name": "done", "command": ["/bin/true"], "restart": "temporary"}, "completed")
     with Browser() as browser:
         trial = Trial(None, browser, screenshots)
         browser.open(cluster.url())
+        shows("#count-children", "2")
+        shows("#job-list", "succeeded")
         shows("#health-facts", "1/1 children running")
+        trial.go("#/child/db/logs")
+        shows(".log-status", "Live")
 
         cluster.kill_node("n1")
+        shows(".log-status", "Its node does not respond")
+        trial.go("#/children")
         shows('#problem-list [data-key="node/n1"] .problem-title', "Node n1 is")
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")
         shows('#problem-list [data-key="node/n1"] .problem-title', "is lost: db is down")
