@@ -309,6 +309,7 @@ static bool render_field(struct renderer *renderer, const struct piece *field, s
         g_string_append(renderer->text, scope.service);
         return true;
     }
+    g_assert(scope.member != NULL); /* read_field refuses the field elsewhere */
     g_autofree char *value = value_of(scope.member, field->text);
     if (value != NULL ? !is_word(value) : field->fallback == NULL) {
         g_string_append_printf(

@@ -83,8 +83,8 @@ void fuzz_seed(GPtrArray *corpus)
         "_http._tcp.web.group",
         "_udp.a.b.name",
         "{{{{\n {{#group web}}\n{{host}}:{{ports.http|80}} {{meta.a|}}\n{{else}}-{{/group}}\n",
-        "[{{#services}}{{service}}{{#members}}{{name}}{{separator}},{{else}}-{{/"
-        "members}}{{separator}};{{/services}}]",
+        "[{{#services}}{{service}}{{#members}}{{name}}{{separator}},{{/members}}{{/services}}]",
+        "{{#services}}{{#members}}{{name}}{{else}}-{{/members}}{{separator}};{{/services}}",
         "{{#name db}}{{name}}{{address}}{{node}}{{/name}}"};
     for (size_t i = 0; i < G_N_ELEMENTS(seeds); i++)
         g_ptr_array_add(corpus, g_bytes_new_static(seeds[i], strlen(seeds[i])));
