@@ -173,6 +173,9 @@ cJSON *status_assemble(const struct status_known *known)
     for (size_t i = 0; i < known->server_count; i++)
         if (known->servers[i].id != known->cluster->answered_by)
             add_follower(status, &known->servers[i]);
+    if (known->through_proxy && known->cluster->n_servers > 1)
+        add_note(status, "the followers cannot be asked through a proxy, so alarms about their "
+                         "disks and certificates are not included");
     add_leader_problems(status, known->problems, false);
     if (json_number(known->problems, "omitted") > 0)
         add_note(status, "problems that are not listed, because there are too many: %.0f",

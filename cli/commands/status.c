@@ -28,8 +28,8 @@ static cJSON *assemble_with_servers(struct api *api, struct status_known known)
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
     g_autofree struct status_server *servers =
         g_new0(struct status_server, known.cluster->n_servers);
-    bool is_direct = !endpoints_have_proxy(api_endpoints(api));
-    for (size_t i = 0; is_direct && i < known.cluster->n_servers; i++) {
+    known.through_proxy = endpoints_have_proxy(api_endpoints(api));
+    for (size_t i = 0; !known.through_proxy && i < known.cluster->n_servers; i++) {
         const Brood__ClusterServer *server = known.cluster->servers[i];
         if (!server->reachable) continue;
         servers[urls->len].id = server->id;

@@ -111,6 +111,18 @@ START_TEST(what_another_server_says_of_itself_counts)
 }
 END_TEST
 
+START_TEST(followers_that_a_proxy_hides_are_a_note)
+{
+    message_autofree Brood__Cluster *cluster = parse_cluster("{'servers':[{'id':1},{'id':2}]}");
+    g_autoptr(cJSON) status =
+        status_assemble(&(struct status_known){.cluster = cluster, .through_proxy = true});
+    const cJSON *notes = json_member(status, "notes");
+    ck_assert(json_true(status, "ok"));
+    ck_assert_int_eq(cJSON_GetArraySize(notes), 1);
+    ck_assert_ptr_nonnull(strstr(notes->child->valuestring, "through a proxy"));
+}
+END_TEST
+
 START_TEST(warnings_are_not_problems_and_are_reported_once)
 {
     message_autofree Brood__Cluster *cluster =
@@ -149,6 +161,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, a_failed_job_without_a_schedule_is_a_note);
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
+    tcase_add_test(tests, followers_that_a_proxy_hides_are_a_note);
     tcase_add_test(tests, warnings_are_not_problems_and_are_reported_once);
     tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);
     suite_add_tcase(suite, tests);
