@@ -7,6 +7,9 @@ from harness import expect, remark, wait_until
 BALLAST_BYTES = 128 << 20
 WRITTEN_BYTES = 4 << 20
 TOLERANCE = 0.1
+# /proc rounds four counters down to ticks of 10 ms. Over the 5 s between two samples that is up to
+# 8 millis, which exceeds the tolerance if a busy machine gives the child little CPU time.
+ROUNDING_MILLIS = {"proc": 8, "cgroup": 0}
 
 # Four lasting processes. Three of them share the ballast, and one of those is in a session of its
 # own. The main one asks for a fifth of a processor, half of it in short-lived subprocesses. A busy
@@ -96,8 +99,10 @@ def expect_measured(cluster, name, source, seconds=60):
         f"to {most:.0f}; {usage['memory_bytes'] / BALLAST_BYTES:.3f} of its ballast"
     )
     expect(usage["source"] == source, f"expected the source {source}: {usage}")
+    rounding = ROUNDING_MILLIS[source]
+    below, above = (max(TOLERANCE * bound, rounding) for bound in (least, most))
     expect(
-        least * (1 - TOLERANCE) <= usage["cpu_millis"] <= most * (1 + TOLERANCE),
+        least - below <= usage["cpu_millis"] <= most + above,
         f"its own account is {least:.0f} to {most:.0f} millis: {usage}",
     )
     expect(abs(usage["memory_bytes"] / BALLAST_BYTES - 1) <= TOLERANCE, f"its memory: {usage}")

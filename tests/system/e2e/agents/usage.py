@@ -1,5 +1,6 @@
 """Resource usage: the API, the command line, and the agent's metrics (docs/monitoring.md)."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -104,9 +105,12 @@ def check_metrics(cluster):
 
 def check_stalled_agent(cluster):
     pid = cluster.pid("agent-n2")
+    timeout = f"{min(int(2000 * cluster.slow), 10000)}ms"  # n1 has to respond within it
     os.kill(pid, signal.SIGSTOP)
     try:
-        report = json.loads(output_of(cluster, "top", "--timeout", "1s", "-o", "json"))
+        with contextlib.suppress(TimeoutError):  # the server has to cancel its call to n2
+            cluster.get("/v1/usage?timeout_ms=10000", timeout=0.5)
+        report = json.loads(output_of(cluster, "top", "--timeout", timeout, "-o", "json"))
         wide = cluster.run("ps", "-o", "wide")
     finally:
         os.kill(pid, signal.SIGCONT)

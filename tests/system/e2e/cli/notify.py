@@ -109,9 +109,11 @@ def a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
     sendmail.chmod(0o755)
     receiver = Receiver(cluster, refusals=1)
     options = "--report-after 200ms --resolve-after 1s"
+    cluster.put(crash_loop("web"), wait=None)
+    # After only one crash, a slow restart would be the end of the problem.
+    wait_until("web is in a loop", lambda: cluster.child("web")["restarts"] > 2, 20 * cluster.slow)
     start_example(cluster, "chat", options, WEBHOOK_URL=receiver.url)
     start_example(cluster, "mail", options)
-    cluster.put(crash_loop("web"), wait=None)
     receiver.wait("child/web", "problem")
     texts = {each["id"]: each["text"] for each in receiver.messages}
     expect(receiver.refused[0]["id"] in texts, f"the refused message is not among {texts}")
