@@ -7,15 +7,16 @@ from harness import expect, remark, wait_until
 BALLAST_BYTES = 128 << 20
 WRITTEN_BYTES = 4 << 20
 TOLERANCE = 0.1
-# /proc rounds four counters down to ticks of 10 ms. Over the 5 s between two samples that is up to
-# 8 millis, which exceeds the tolerance if a busy machine gives the child little CPU time.
-ROUNDING_MILLIS = {"proc": 8, "cgroup": 0}
+# The child's account rounds two counters down to ticks of 10 ms, and /proc four. Over the 5 s
+# between two samples each is up to 2 millis, which matters if the child gets little CPU time.
+ROUNDING_MILLIS = {"proc": 12, "cgroup": 4}
 
 # Four lasting processes. Three of them share the ballast, and one of those is in a session of its
 # own. The main one asks for a fifth of a processor, half of it in short-lived subprocesses. A busy
 # machine gives it less, so it prints its own account: time, CPU seconds and bytes written.
+# It uses only the modules of Debian's python3-minimal.
 PROGRAM = f"""
-import os, resource, time
+import os, time
 
 def burn():
     end = time.process_time() + 0.01
@@ -34,10 +35,12 @@ if os.fork() == 0:
     time.sleep(1000)
 with open(os.environ["BROOD_DATA_DIR"] + "/file", "wb") as file:
     file.write(bytes({WRITTEN_BYTES}))
+with open("/proc/self/io") as file:
+    written = int(dict(line.split() for line in file)["write_bytes:"])
 while True:
-    own, reaped = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
-    seconds = sum(part.ru_utime + part.ru_stime for part in (own, reaped))
-    print(time.time(), seconds, own.ru_oublock * 512, flush=True)
+    reaped = os.times()
+    seconds = time.process_time() + reaped.children_user + reaped.children_system
+    print(time.time(), seconds, written, flush=True)
     if os.fork() == 0:
         burn()
         os._exit(0)
