@@ -14,6 +14,8 @@
 #define RETRY_MS 5000             /* an election takes one or two seconds */
 #define RESTART_MS 30000          /* the restart of a machine's server, or the stop of a child */
 #define RESPONSE_TIMEOUT_MS 20000 /* servers give up a write after 10 s */
+#define READ_SILENCE_MS 3000      /* then a read goes to the next server, … */
+#define READ_SEARCH_MS 10000      /* … but not after this time: all of them may just be slow */
 
 struct api {
     uv_loop_t loop;
@@ -177,12 +179,19 @@ static void on_timer(uv_timer_t *timer)
 {
     struct api *api = timer->data;
     api->timer_fired = true;
+    uv_stop(&api->loop); /* or this turn of the loop could still block on a request */
+}
+
+static void start_timer(struct api *api, uint64_t ms)
+{
+    api->timer_fired = false;
+    uv_update_time(&api->loop);
+    uv_timer_start(&api->timer, on_timer, ms, 0);
 }
 
 static void api_sleep(struct api *api, uint64_t ms)
 {
-    api->timer_fired = false;
-    uv_timer_start(&api->timer, on_timer, ms, 0);
+    start_timer(api, ms);
     while (!api->timer_fired)
         uv_run(&api->loop, UV_RUN_ONCE);
 }
@@ -196,24 +205,11 @@ static void on_body(const char *bytes, size_t size, void *data)
     attempt->on_bytes(bytes, size, attempt->data);
 }
 
-/* brood's own errors have a problem document, so these come from something in front of it. */
-static const char *explain_proxy_status(unsigned status)
-{
-    switch (status) {
-    case 413: return ": a proxy limits the size of requests (in nginx, client_max_body_size)";
-    case 502: return ": a proxy got no response from a brood server";
-    case 504: return ": a proxy stopped waiting for the response (in nginx, proxy_read_timeout)";
-    default: return "";
-    }
-}
-
 char *api_problem_message(const struct api_response *response, const char *field)
 {
     const struct call_problem problem = call_problem_read(response->json);
-    if (problem.detail == NULL || problem.code == NULL) {
-        return g_strdup_printf("the server answered with status %u%s", response->status,
-                               explain_proxy_status(response->status));
-    }
+    if (problem.detail == NULL || problem.code == NULL)
+        return g_strdup_printf("the server answered with status %u", response->status);
     if (field == NULL || *field == '\0')
         return g_strdup_printf("%s (%s)", problem.detail, problem.code);
     return g_strdup_printf("%s (%s, field %s)", problem.detail, problem.code, field);
@@ -228,7 +224,8 @@ static char *describe_transport_error(const struct attempt *attempt,
         return g_strdup_printf("cannot reach %s: %s%s", received->server, received->error, hint);
     }
     const char *doubt = attempt->reads ? "" : ", so it is not known whether it was done";
-    return g_strdup_printf("no answer from %s%s: %s", received->server, doubt, received->error);
+    return g_strdup_printf("no answer from %s%s: %s", received->server, doubt,
+                           received->outcome == CLIENT_CANCELLED ? "timed out" : received->error);
 }
 
 /* Copies the response, and derives the exit code and the error message. */
@@ -248,6 +245,13 @@ static void on_done(struct call_response *received, void *data)
         response->error = describe_transport_error(attempt, received);
         return;
     }
+    if (received->foreign) {
+        response->foreign = true;
+        response->exit_code =
+            response->status == 0 ? EXIT_NO_SERVER : exit_code_of_problem(NULL, response->status);
+        response->error = g_strdup(received->error);
+        return;
+    }
     if (response->size > 0) response->json = cJSON_ParseWithLength(response->body, response->size);
     if (response->status < 400) {
         response->exit_code = EXIT_DONE;
@@ -261,8 +265,9 @@ static void on_done(struct call_response *received, void *data)
     }
 }
 
-static void attempt_begin(struct api *api, const char *server, const struct api_request *request,
-                          struct attempt *attempt, struct api_response *response)
+static struct client_call *attempt_begin(struct api *api, const char *server,
+                                         const struct api_request *request, struct attempt *attempt,
+                                         struct api_response *response)
 {
     const struct call_request call = {
         .method = request->method,
@@ -275,6 +280,7 @@ static void attempt_begin(struct api *api, const char *server, const struct api_
                                                                       : request->body_size,
         .timeout_ms = within_limit(api, request->wait_ms +
                                             (attempt->on_bytes == NULL ? RESPONSE_TIMEOUT_MS : 0)),
+        .requires_server = true,
         .data = attempt,
         .on_body = attempt->on_bytes == NULL ? NULL : on_body,
         .done = on_done,
@@ -284,7 +290,7 @@ static void attempt_begin(struct api *api, const char *server, const struct api_
     attempt->response = response;
     attempt->done = false;
     attempt->reads = strcmp(request->method, "GET") == 0;
-    call_send(api->client, &call);
+    return call_send(api->client, &call);
 }
 
 static void attempt_await(struct api *api, const struct attempt *attempt)
@@ -293,10 +299,29 @@ static void attempt_await(struct api *api, const struct attempt *attempt)
         uv_run(&api->loop, UV_RUN_ONCE);
 }
 
-static void api_try(struct api *api, const struct api_request *request, struct attempt *attempt,
-                    struct api_response *response)
+/* A server that hangs still accepts connections, so only its silence shows it. A write is never
+ * abandoned, because that would make its outcome unknown. */
+static bool may_abandon(const struct api *api, const struct api_request *request,
+                        int64_t started_ms)
 {
-    attempt_begin(api, endpoints_current(api->endpoints), request, attempt, response);
+    g_auto(GStrv) servers = endpoints_urls(api->endpoints, "");
+    return strcmp(request->method, "GET") == 0 && !request->once && g_strv_length(servers) > 1 &&
+           monotonic_ms() - started_ms < READ_SEARCH_MS;
+}
+
+/* The outcome is CLIENT_CANCELLED if the attempt was abandoned before its response began. */
+static void api_try(struct api *api, const struct api_request *request, int64_t started_ms,
+                    struct attempt *attempt, struct api_response *response)
+{
+    struct client_call *call =
+        attempt_begin(api, endpoints_current(api->endpoints), request, attempt, response);
+    if (may_abandon(api, request, started_ms)) {
+        start_timer(api, request->wait_ms + READ_SILENCE_MS);
+        while (!attempt->done && !api->timer_fired)
+            uv_run(&api->loop, UV_RUN_ONCE);
+        uv_timer_stop(&api->timer);
+        if (!attempt->done && client_call_status(call) == 0) client_cancel(call);
+    }
     attempt_await(api, attempt);
 }
 
@@ -348,6 +373,7 @@ static bool should_retry(const struct api_request *request, const struct attempt
                          const struct api_response *response)
 {
     if (attempt->streamed) return false;
+    if (attempt->outcome == CLIENT_CANCELLED) return true;
     if (attempt->outcome == CLIENT_UNREACHABLE || is_transient_conflict(request, response))
         return true;
     const char *code = call_problem_read(response->json).code;
@@ -376,9 +402,11 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
 {
     int64_t started = monotonic_ms();
     bool any_responded = false; /* in this round; if so, a leader may yet be elected */
+    bool any_abandoned = false; /* in this round; if so, that server gets another try */
     bool perhaps_done = false;
     for (;;) {
-        api_try(api, request, attempt, response);
+        api_try(api, request, started, attempt, response);
+        any_abandoned = any_abandoned || attempt->outcome == CLIENT_CANCELLED;
         if (is_unknown(attempt, response))
             perhaps_done = true; /* its own error message mentions that */
         else if (perhaps_done) note_earlier_attempt(request, response);
@@ -395,8 +423,8 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
             int64_t end_ms = started + (patient ? RESTART_MS : RETRY_MS);
             if (is_transient_conflict(request, response) && request->conflict_deadline_ms != 0)
                 end_ms = request->conflict_deadline_ms;
-            if (monotonic_ms() > end_ms) return perhaps_done;
-            any_responded = false;
+            if (monotonic_ms() > end_ms && !any_abandoned) return perhaps_done;
+            any_responded = any_abandoned = false;
             api_sleep(api, wait_ms);
         }
         if (attempt->outcome == CLIENT_RESPONDED) {

@@ -1,6 +1,7 @@
 /* api.h — sends requests to the cluster's servers, one at a time, and describes errors.
  * A request goes to the next server when one cannot be reached or has no leader, for a few seconds;
- * a write whose outcome is not known is repeated only where that cannot do it twice. */
+ * so does a read that gets no response. A write whose outcome is not known is repeated only where
+ * that cannot do it twice. A response that is not from a brood server is an error. */
 #ifndef BROOD_CLI_API_H
 #define BROOD_CLI_API_H
 
@@ -35,7 +36,8 @@ void api_limit(struct api *api, int64_t limit_ms);
 
 struct api_response {
     enum exit_code exit_code; /* EXIT_DONE: a status below 400 */
-    unsigned status;          /* 0: no response */
+    unsigned status;          /* 0: no response, or a foreign one that would be misread */
+    bool foreign;             /* the response is not from a brood server */
     bool begun;     /* api_stream: a successful response began, though it may have been cut */
     uint64_t index; /* X-Brood-Index */
     char *body;

@@ -147,7 +147,8 @@ static void summarise(cJSON *status, const struct status_known *known)
     }
     g_autofree char *first = count_text((int)known->cluster->n_servers, "server", "servers");
     g_autofree char *second = count_text(ready, "node that is ready", "nodes that are ready");
-    g_autofree char *third = count_text(children, "child", "children");
+    /* The counts are those of whole supervisors, which a scope may not include. */
+    g_autofree char *third = known->scoped ? NULL : count_text(children, "child", "children");
     g_autofree char *text = g_strjoin(", ", first, second, third, NULL);
     cJSON_ReplaceItemInObjectCaseSensitive(status, "summary", cJSON_CreateString(text));
     cJSON_ReplaceItemInObjectCaseSensitive(status, "cluster_id",
@@ -176,6 +177,8 @@ cJSON *status_assemble(const struct status_known *known)
     if (known->through_proxy && known->cluster->n_servers > 1)
         add_note(status, "the followers cannot be asked through a proxy, so alarms about their "
                          "disks and certificates are not included");
+    if (known->scoped)
+        add_note(status, "this report covers only the children in the token's scope");
     add_leader_problems(status, known->problems, false);
     if (json_number(known->problems, "omitted") > 0)
         add_note(status, "problems that are not listed, because there are too many: %.0f",
@@ -188,13 +191,17 @@ cJSON *status_assemble(const struct status_known *known)
     return status;
 }
 
-cJSON *status_unknown(const char *why, bool responded)
+cJSON *status_unknown(const char *why, enum status_failure failure)
 {
+    static const char *const advice[] = {
+        [STATUS_NO_RESPONSE] = "look whether a server runs there, and at the network",
+        [STATUS_NO_LEADER] =
+            "most servers must reach each other: brood cluster shows what one knows",
+        [STATUS_NO_API] = "check the URL in -s or BROOD_ADDR, and that any proxy reaches a server",
+        [STATUS_DENIED] = "check the token in --token or BROOD_TOKEN",
+    };
     cJSON *status = status_new();
-    add_problem(status, "cluster",
-                responded ? "most servers must reach each other: brood cluster shows what one knows"
-                          : "look whether a server runs there, and at the network",
-                why);
+    add_problem(status, "cluster", advice[failure], why);
     add_note(status, "children may still be running: on a node, 'brood agent status' shows its "
                      "children and its lease without a server");
     return status;

@@ -26,13 +26,20 @@ struct status_known {
     const struct status_server *servers;
     size_t server_count;
     bool through_proxy; /* so the followers could not be asked */
+    bool scoped;        /* the token may read only a part of the cluster */
 };
 /* {"ok":…,"summary":"3 servers, …","tolerance":{…},"problems":[{"subject","detail","advice"}],
  * "warnings":["…"],"notes":["…"]}, for cJSON_Delete. Only problems make "ok" false. Notes need no
  * action: a drain that may have been forgotten, a failed job that has no schedule. */
 cJSON *status_assemble(const struct status_known *known);
-/* The same when no server has `responded`, or none that knows a leader: `why` is the error message.
- */
-cJSON *status_unknown(const char *why, bool responded);
+
+enum status_failure {
+    STATUS_NO_RESPONSE,
+    STATUS_NO_LEADER,
+    STATUS_NO_API, /* something responded, but not the API */
+    STATUS_DENIED,
+};
+/* The same when a request has failed: `why` is the error message. */
+cJSON *status_unknown(const char *why, enum status_failure failure);
 
 #endif

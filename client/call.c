@@ -7,9 +7,10 @@
 #define STREAMED_PROBLEM_BYTES_MAX (1024 * 1024)
 
 struct call {
-    struct call_request request; /* only the callbacks and response_type are used after sending */
+    struct call_request request; /* its pointers to text are not used after sending */
     struct call_response response;
     GString *problem_body; /* of a streaming request that failed; otherwise NULL */
+    bool has_index;
     char server[];
 };
 
@@ -47,6 +48,7 @@ static void on_header(struct client_call *handle, const char *line, void *data)
     const char *value;
     if ((value = header_value(line, "X-Brood-Index:")) != NULL) {
         response->index = g_ascii_strtoull(value, NULL, 10);
+        call->has_index = true;
         response->begun = client_call_status(handle) < 400;
     } else if ((value = header_value(line, "X-Brood-Leader:")) != NULL) {
         response->leaderless = *value == '\0';
@@ -57,9 +59,15 @@ static void on_header(struct client_call *handle, const char *line, void *data)
     if (call->request.on_header != NULL) call->request.on_header(line, call->request.data);
 }
 
+static bool is_foreign(const struct call *call)
+{
+    return call->request.requires_server && !call->has_index;
+}
+
 static bool on_body(struct client_call *handle, const char *bytes, size_t size, void *data)
 {
     struct call *call = data;
+    if (is_foreign(call)) return true;
     if (client_call_status(handle) < 300) {
         call->request.on_body(bytes, size, call->request.data);
         return true;
@@ -84,6 +92,27 @@ static char *decode(struct call_response *response, const ProtobufCMessageDescri
                            fault.field[0] != '\0' ? ": " : "", fault.detail);
 }
 
+static const char *explain_foreign_status(unsigned status)
+{
+    switch (status) {
+    case 413: return "a proxy limits the size of requests (in nginx, client_max_body_size)";
+    case 502: return "a proxy got no response from a brood server";
+    case 504: return "a proxy stopped waiting for the response (in nginx, proxy_read_timeout)";
+    default: return "check the URL and any proxy";
+    }
+}
+
+/* Returns the error text, for g_free. */
+static char *reject_foreign(struct call_response *response)
+{
+    unsigned status = response->status;
+    if (status < 400 || status == 404) response->status = 0;
+    response->body = "";
+    response->size = 0;
+    return g_strdup_printf("the response from %s is not from a brood server, status %u: %s",
+                           response->server, status, explain_foreign_status(status));
+}
+
 static void on_done(const struct client_response *raw, void *data)
 {
     struct call *call = data;
@@ -92,12 +121,13 @@ static void on_done(const struct client_response *raw, void *data)
     response->status = raw->status;
     response->body = call->problem_body != NULL ? call->problem_body->str : raw->body;
     response->size = call->problem_body != NULL ? call->problem_body->len : raw->size;
+    response->foreign = raw->outcome == CLIENT_RESPONDED && is_foreign(call);
+    g_autofree char *error = response->foreign ? reject_foreign(response) : NULL;
     g_autoptr(cJSON) problem =
         response->status >= 400 ? cJSON_ParseWithLength(response->body, response->size) : NULL;
     response->problem = call_problem_read(problem);
-    g_autofree char *error = raw->outcome == CLIENT_RESPONDED
-                                 ? decode(response, call->request.response_type)
-                                 : g_strdup(raw->error);
+    if (raw->outcome != CLIENT_RESPONDED) error = g_strdup(raw->error);
+    else if (!response->foreign) error = decode(response, call->request.response_type);
     response->error = error;
 
     call->request.done(response, call->request.data);

@@ -40,6 +40,8 @@ struct call_response {
                                  its leader */
     bool leaderless;          /* X-Brood-Leader is empty */
     bool begun;               /* a server sent X-Brood-Index with a status below 400 */
+
+    bool foreign; /* see `requires_server`; `error` is then set */
 };
 
 struct call_request {
@@ -57,6 +59,9 @@ struct call_request {
     /* Requires status 200 and a body of this type; unknown fields are ignored, because the server
      * may run a later release. NULL: the body is not decoded. */
     const ProtobufCMessageDescriptor *response_type;
+    /* A response without X-Brood-Index, which servers always send, is `foreign`, and its body is
+     * dropped. If its status would be taken for a result (below 400, or 404), that becomes 0. */
+    bool requires_server;
     uint64_t connect_timeout_ms, timeout_ms; /* as in client_request */
     size_t body_size_max;                    /* likewise */
 

@@ -57,6 +57,16 @@ static bool confirm_end(struct api *api, const char *name)
     return true;
 }
 
+/* The same for --epoch: whether no process of that epoch runs any more. */
+static bool confirm_epoch_end(struct api *api, const char *name)
+{
+    g_autofree char *path = api_path("/v1/children/", name, "?stale");
+    g_auto(api_response) response = {0};
+    if (!api_get(api, path, &response)) return response.status == 404;
+    return (uint64_t)json_number(response.json, "epoch") != options.epoch ||
+           json_number(response.json, "pid") <= 0;
+}
+
 /* Until the child has ended or is removed, whatever becomes of servers meanwhile. */
 static int follow(struct api *api, const char *name, const char *path)
 {
@@ -83,7 +93,9 @@ static int follow(struct api *api, const char *name, const char *path)
             if (options.epoch == ANY_EPOCH) fprintf(stderr, "brood: '%s' was removed\n", name);
             return EXIT_DONE;
         }
-        if (ended && (options.epoch != ANY_EPOCH || confirm_end(api, name))) return EXIT_DONE;
+        if (ended &&
+            (options.epoch == ANY_EPOCH ? confirm_end(api, name) : confirm_epoch_end(api, name)))
+            return EXIT_DONE;
         if (!ended && !lost) return report_failure(&response);
         log_follower_begin_again(&follower);
         g_usleep(LOG_RESUME_PAUSE_MS * 1000);

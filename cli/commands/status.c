@@ -48,10 +48,27 @@ static cJSON *assemble_with_servers(struct api *api, struct status_known known)
     return status;
 }
 
+static bool is_scoped(const cJSON *token)
+{
+    const cJSON *rules = json_member(token, "rules"), *rule = NULL;
+    cJSON_ArrayForEach(rule, rules)
+    {
+        if (json_is(rule, "scope", "all")) return false;
+    }
+    return cJSON_GetArraySize(rules) > 0;
+}
+
+static enum status_failure classify_failure(const struct api_response *failed)
+{
+    if (failed->foreign || failed->status == 404) return STATUS_NO_API;
+    if (failed->exit_code == EXIT_DENIED) return STATUS_DENIED;
+    return failed->status == 0 ? STATUS_NO_RESPONSE : STATUS_NO_LEADER;
+}
+
 static cJSON *get_status(struct api *api, int *exit_code)
 {
     g_auto(api_response) cluster = {0}, supervisors = {0}, problems = {0}, nodes = {0};
-    g_auto(api_response) jobs = {0}, paused = {0};
+    g_auto(api_response) jobs = {0}, paused = {0}, token = {0};
     const struct api_response *failed = NULL;
     if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
     else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
@@ -59,16 +76,18 @@ static cJSON *get_status(struct api *api, int *exit_code)
     else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
     else if (!api_get(api, "/v1/children?failed_run&limit=1000", &jobs)) failed = &jobs;
     else if (!pages_get(api, "/v1/deployments?state=paused", 0, 0, &paused)) failed = &paused;
+    else if (!api_get(api, "/v1/tokens/self", &token)) failed = &token;
     if (failed != NULL) {
-        *exit_code = failed->exit_code;
-        return status_unknown(failed->error, failed->status != 0);
+        *exit_code = failed->exit_code == EXIT_DENIED ? EXIT_DENIED : EXIT_NO_SERVER;
+        return status_unknown(failed->error, classify_failure(failed));
     }
     struct status_known known = {.cluster = cluster.cluster,
                                  .supervisors = pages_items(&supervisors),
                                  .problems = problems.json,
                                  .nodes = pages_items(&nodes),
                                  .failed_jobs = json_member(jobs.json, "items"),
-                                 .paused = pages_items(&paused)};
+                                 .paused = pages_items(&paused),
+                                 .scoped = is_scoped(token.json)};
     cJSON *status = assemble_with_servers(api, known);
     *exit_code = json_true(status, "ok") ? EXIT_DONE : EXIT_FAILED;
     return status;
@@ -144,9 +163,9 @@ const struct command status_command = {
     .usage = "[OPTION...]",
     .description =
         "Checks the cluster's health, and lists problems with advice for each. Exits with\n"
-        "0 if all is well, 1 if there are problems, and 8 if there is no leader or no\n"
-        "server answers in time. It also says what the cluster can survive. Warnings do\n"
-        "not change the exit code.",
+        "0 if all is well, 1 if there are problems, 8 if there is no leader or no brood\n"
+        "server answers in time, and 9 if access is denied. It also says what the cluster\n"
+        "can survive. Warnings do not change the exit code.",
     .options = {status_options},
     .run = run_status,
 };

@@ -84,6 +84,15 @@ static const struct order *find_order(const char *name)
     return NULL;
 }
 
+/* A filter that matches nothing may be a mistyped name. `name` may be NULL. */
+static bool is_missing(struct api *api, const char *prefix, const char *name,
+                       struct api_response *response)
+{
+    if (name == NULL) return false;
+    g_autofree char *path = api_path(prefix, name, "?stale");
+    return !api_get(api, path, response) && response->status == 404;
+}
+
 static int run_top(const struct invocation *call)
 {
     const struct order *order = find_order(options.sort != NULL ? options.sort : "cpu");
@@ -93,6 +102,11 @@ static int run_top(const struct invocation *call)
     g_auto(api_response) response = {0};
     if (!usage_get_report(call->api, &query, &response)) return api_fail(&response);
     cJSON *children = json_member(response.json, "children"), *child = NULL;
+    g_auto(api_response) lookup = {0};
+    if (cJSON_GetArraySize(children) == 0 &&
+        (is_missing(call->api, "/v1/nodes/", options.node, &lookup) ||
+         is_missing(call->api, "/v1/services/", options.service, &lookup)))
+        return api_fail(&lookup);
     sort_children(children, order);
     switch (global_options.output) {
     case OUTPUT_JSON: show_json(response.json); break;

@@ -178,6 +178,7 @@ static void stream_open(struct stream *stream)
                                          .server = endpoints_current(api_endpoints(api)),
                                          .path = path,
                                          .headers = log_follower_headers,
+                                         .requires_server = true,
                                          .data = stream,
                                          .on_body = on_body,
                                          .done = on_done};

@@ -165,6 +165,38 @@ START_TEST(a_stream_is_passed_on_as_it_comes)
 }
 END_TEST
 
+START_TEST(a_foreign_response_is_an_error)
+{
+    static const char *const paths[] = {"/proxy/200", "/proxy/302", "/proxy/404"};
+    struct api *api = open_api(true);
+    struct api_response response = {0};
+    size_t total = 0;
+    ck_assert(
+        !api_send(api, &(struct api_request){.method = "DELETE", .path = paths[_i]}, &response));
+    ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
+    ck_assert_uint_eq(response.status, 0);
+    ck_assert_ptr_null(response.json);
+    ck_assert_ptr_nonnull(strstr(response.error, "is not from a brood server"));
+    api_stream(api, &(struct api_request){.method = "GET", .path = paths[_i]}, count_bytes, &total,
+               &response);
+    ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
+    ck_assert(response.foreign);
+    ck_assert_uint_eq(total, 0);
+    close_api(api, &response);
+}
+END_TEST
+
+START_TEST(a_read_leaves_a_server_that_hangs)
+{
+    ck_assert_int_eq(listen(silent_fd, 1), 0);
+    struct api *api = open_api(true);
+    struct api_response response = {0};
+    api_limit(api, 19000); /* less than the timeout of one attempt */
+    ck_assert(api_get(api, "/v1/children", &response));
+    close_api(api, &response);
+}
+END_TEST
+
 START_TEST(an_answer_has_begun_though_it_was_cut_before_its_first_byte)
 {
     struct api *api = open_api(true);
@@ -249,6 +281,8 @@ Suite *api_suite(void)
     tcase_add_test(all, what_a_lost_answer_has_removed_is_removed);
     tcase_add_test(all, what_a_lost_answer_may_have_done_is_said);
     tcase_add_test(all, a_stream_is_passed_on_as_it_comes);
+    tcase_add_loop_test(all, a_foreign_response_is_an_error, 0, 3);
+    tcase_add_test(all, a_read_leaves_a_server_that_hangs);
     tcase_add_test(all, an_answer_has_begun_though_it_was_cut_before_its_first_byte);
     tcase_add_test(all, a_log_that_cannot_be_read_is_not_followed_in_silence);
     tcase_add_test(all, a_job_s_output_is_shown_whole);

@@ -66,6 +66,16 @@ static enum MHD_Result respond_stale(struct MHD_Connection *connection)
     return result;
 }
 
+static enum MHD_Result respond_as_proxy(struct MHD_Connection *connection, unsigned status)
+{
+    static const char text[] = "{\"status\":\"ok\"}";
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(strlen(text), (void *)text, MHD_RESPMEM_PERSISTENT);
+    enum MHD_Result result = MHD_queue_response(connection, status, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
 /* A server that has not heard of it, then an agent that has not begun it, then one that is lost. */
 static enum MHD_Result respond_late_output(struct MHD_Connection *connection)
 {
@@ -83,10 +93,14 @@ static enum MHD_Result handle_request(struct MHD_Connection *connection, const c
     if (strcmp(url, "/long") == 0) {
         struct MHD_Response *response =
             MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, 4096, read_long_body, NULL, NULL);
+        MHD_add_response_header(response, "X-Brood-Index", "17");
         enum MHD_Result result = MHD_queue_response(connection, MHD_HTTP_OK, response);
         MHD_destroy_response(response);
         return result;
     }
+    if (g_str_has_prefix(url, "/proxy/"))
+        return respond_as_proxy(connection,
+                                (unsigned)g_ascii_strtoull(url + strlen("/proxy/"), NULL, 10));
     if (strcmp(url, "/cut") == 0) return respond_and_cut(connection, "");
     if (strcmp(url, "/vanishing") == 0 && !vanished) {
         vanished = true;

@@ -55,6 +55,8 @@ def check_commands(cluster):
     expect("load-n2" not in names, f"top --node n1 lists {names}")
     names = output_of(cluster, *top, "--service", "idle", "-o", "name").split()
     expect_equal(names, ["idle-0"], "top --service")
+    for option in ("--node", "--service"):
+        expect_equal(cluster.run("top", option, "nosuch").returncode, 3, f"top {option} nosuch")
     expect_equal(
         cluster.run("top", "--sort", "size").returncode, 2, "the exit code of a bad --sort"
     )

@@ -40,6 +40,9 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
         ),
         "status",
     )
+    code, status = status_of(cluster, "-s", cluster.url(1) + "/wrong")
+    expect_equal(code, 8, "status with a wrong path")
+    expect("check the URL" in status["problems"][0]["advice"], f"its advice: {status}")
     cluster.put({"name": "crash", "command": ["/bin/false"]}, wait=None)
     code, status = wait_until(
         "status tells of the crashes",
