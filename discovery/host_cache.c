@@ -1,6 +1,8 @@
 #include "discovery/host_cache.h"
 #include "base/threads/job_pool.h"
+#include <arpa/inet.h>
 #include <netdb.h>
+#include <string.h>
 
 #define ENTRIES_MAX 4096
 #define THREADS_MAX 8
@@ -35,12 +37,21 @@ struct lookup {
     GStrv addresses;
 };
 
+/* getaddrinfo would read the legacy forms of inet_aton as addresses: 010.0.0.1 as 8.0.0.1. */
+static bool is_host_name(const char *text)
+{
+    struct in_addr address;
+    return text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789._-")] == '\0' &&
+           inet_aton(text, &address) == 0;
+}
+
 static void run_lookup(void *data)
 {
     struct lookup *lookup = data;
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *found = NULL;
-    lookup->code = getaddrinfo(lookup->name, NULL, &hints, &found);
+    lookup->code =
+        is_host_name(lookup->name) ? getaddrinfo(lookup->name, NULL, &hints, &found) : EAI_NONAME;
     if (lookup->code != 0 && lookup->code != EAI_NONAME && lookup->code != EAI_NODATA) return;
     lookup->addresses = g_new0(char *, ADDRESSES_MAX + 1);
     if (lookup->code != 0) return;
@@ -58,8 +69,12 @@ static void store_result(struct host_cache *cache, struct lookup *lookup)
     struct entry *entry = g_hash_table_lookup(cache->entries, lookup->name);
     entry->is_looking_up = false;
     entry->refresh_ms = uv_now(cache->loop) + REFRESH_MS;
-    if (lookup->code != 0 && !entry->warned)
-        g_warning("look up the host '%s': %s", entry->name, gai_strerror(lookup->code));
+    if (lookup->code != 0 && !entry->warned) {
+        g_autofree char *shown = g_strescape(entry->name, NULL);
+        g_warning("look up the host '%s': %s", shown,
+                  is_host_name(entry->name) ? gai_strerror(lookup->code)
+                                            : "it is neither an IP address nor a host name");
+    }
     entry->warned = lookup->code != 0;
     if (lookup->addresses != NULL) {
         g_strfreev(entry->addresses);

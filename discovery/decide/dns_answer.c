@@ -183,7 +183,6 @@ static void collect(struct response *response, struct address_set *set, const ch
 {
     g_autofree char *name = g_ascii_strdown(address, -1);
     if (collect_numeric(set, name)) return;
-    if (name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789._-")] != '\0') return;
     if (cut_suffix(name, "." ZONE) || cut_suffix(name, "." ZONE_LABEL)) {
         if (depth == ALIAS_DEPTH_MAX) return;
         struct members members = find_members(response, name);

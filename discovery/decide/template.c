@@ -231,7 +231,7 @@ void template_free(struct text_template *parsed)
 
 /* ---------------------------------------------------------------- rendering */
 
-/* For g_free; NULL: it has none. */
+/* For g_free; NULL: it has none, or an empty one. */
 static char *value_of(const Brood__Name *member, const char *field)
 {
     if (strcmp(field, "name") == 0) return g_strdup(member->name);
@@ -248,7 +248,8 @@ static char *value_of(const Brood__Name *member, const char *field)
         return port != 0 ? g_strdup_printf("%u", port) : NULL;
     }
     for (size_t i = 0; i < member->n_meta; i++)
-        if (strcmp(member->meta[i]->key, key) == 0) return g_strdup(member->meta[i]->value);
+        if (strcmp(member->meta[i]->key, key) == 0 && member->meta[i]->value[0] != '\0')
+            return g_strdup(member->meta[i]->value);
     return NULL;
 }
 

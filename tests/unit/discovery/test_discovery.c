@@ -216,6 +216,25 @@ static void count_update(void *count)
     ++*(unsigned *)count;
 }
 
+START_TEST(a_legacy_form_of_an_address_is_not_a_host_name)
+{
+    uv_loop_t loop;
+    uv_loop_init(&loop);
+    unsigned updates = 0;
+    struct host_cache *cache = host_cache_open(&loop, count_update, &updates);
+    struct hosts_source hosts = host_cache_source(cache);
+    hosts.find("010.0.0.1", hosts.data);
+    while (updates == 0)
+        uv_run(&loop, UV_RUN_ONCE);
+    struct host host = hosts.find("010.0.0.1", hosts.data);
+    ck_assert_int_eq(host.outcome, HOST_KNOWN);
+    ck_assert_ptr_null(host.addresses[0]);
+    host_cache_close(cache);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    ck_assert_int_eq(uv_loop_close(&loop), 0);
+}
+END_TEST
+
 START_TEST(a_host_is_looked_up_once_in_the_background)
 {
     uv_loop_t loop;
@@ -328,6 +347,7 @@ int main(void)
     tcase_add_checked_fixture(all, set_up, tear_down);
     tcase_add_loop_test(all, a_question_gets_its_answer, 0, G_N_ELEMENTS(questions));
     tcase_add_test(all, a_truncated_answer_keeps_its_members_and_changes_their_order);
+    tcase_add_test(all, a_legacy_form_of_an_address_is_not_a_host_name);
     tcase_add_test(all, a_host_is_looked_up_once_in_the_background);
     tcase_add_loop_test(all, a_template_is_rendered, 0, G_N_ELEMENTS(renderings));
     tcase_add_test(all, a_template_needs_all_its_services);

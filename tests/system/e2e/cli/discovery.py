@@ -317,7 +317,7 @@ TEMPLATE = """{{{{
   {{else}}
 nobody
   {{/group}}
-{{#name six}}{{host}}:{{ports.sql}}{{/name}}
+{{#name six}}{{host}}:{{ports.sql}}{{meta.empty|}}{{/name}}
 """
 
 
@@ -339,7 +339,7 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
     cluster.api(
         "PUT",
         "/v1/names/six",
-        {"address": "2001:db8::1", "ports": {"sql": 5432}, "ttl_ms": 600000},
+        {"address": "2001:db8::1", "ports": {"sql": 5432}, "meta": {"empty": ""}, "ttl_ms": 600000},
         201,
     )
 
