@@ -33,7 +33,8 @@ static const struct cli_option notify_options[] = {
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "Time limit for one delivery (default: 10s)"},
     {"state", 0, OPTION_TEXT(&options.state, "NAME"),
-     "The registered name that stores what was reported (default: $BROOD_NAME-state)"},
+     "The registered name that stores what was reported "
+     "(default: $BROOD_NAME-state; required outside a child)"},
     {0},
 };
 
@@ -189,7 +190,8 @@ static struct delivery *open_delivery(const struct invocation *call, GError **er
 {
     bool has_command = call->rest != NULL && call->rest[0] != NULL;
     g_autofree char *url = NULL;
-    if (has_command && options.webhook_file == NULL) return delivery_open_program(call->rest);
+    if (has_command && options.webhook_file == NULL)
+        return delivery_open_program(call->rest, error);
     if (options.webhook_file == NULL) url = g_strdup(g_getenv(URL_VARIABLE));
     if (has_command || (options.webhook_file == NULL && url == NULL)) {
         error_set(error, ERROR_INVALID,
@@ -207,9 +209,12 @@ static int run_notify(const struct invocation *call)
     g_autoptr(GError) error = NULL;
     struct fault fault;
     const char *child = g_getenv("BROOD_NAME");
-    g_autofree char *name = options.state != NULL
-                                ? g_strdup(options.state)
-                                : g_strconcat(child != NULL ? child : "notify", "-state", NULL);
+    if (options.state == NULL && child == NULL)
+        return command_fail(
+            EXIT_USAGE,
+            "--state is required outside a child: each notifier needs a name of its own");
+    g_autofree char *name =
+        options.state != NULL ? g_strdup(options.state) : g_strconcat(child, "-state", NULL);
     if (!name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "--state: %s", fault.detail);
     if (options.timeout_ms == 0) return command_fail(EXIT_USAGE, "--timeout must be above 0");
     g_autofree char *path = api_path("/v1/names/", name, "");
@@ -240,8 +245,8 @@ const struct command notify_command = {
         "COMMAND gets each message as JSON on its standard input, and in BROOD_NOTIFY_*\n"
         "variables. Without COMMAND, the message is posted to the webhook. Run this as a\n"
         "child, so that the cluster has one. See docs/monitoring.md.\n\n"
-        "  brood notify --webhook-file /etc/brood/chat-url\n"
-        "  brood notify -- sh -c 'logger -t brood \"$BROOD_NOTIFY_TITLE\"'",
+        "  brood notify --state chat-state --webhook-file /etc/brood/chat-url\n"
+        "  brood notify --state log-state -- sh -c 'logger -t brood \"$BROOD_NOTIFY_TITLE\"'",
     .options = {notify_options},
     .has_rest = true,
     .run = run_notify,

@@ -29,8 +29,14 @@ struct delivery *delivery_open_webhook(uv_loop_t *loop, const char *url, GError 
     return delivery;
 }
 
-struct delivery *delivery_open_program(char **command)
+struct delivery *delivery_open_program(char **command, GError **error)
 {
+    g_autofree char *path = g_find_program_in_path(command[0]);
+    if (path == NULL) {
+        error_set(error, ERROR_INVALID, "COMMAND: '%s' is not found, or is not executable",
+                  command[0]);
+        return NULL;
+    }
     struct delivery *delivery = g_new0(struct delivery, 1);
     delivery->command = command;
     return delivery;

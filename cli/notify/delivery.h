@@ -10,8 +10,8 @@
 struct delivery;
 /* Copies `url`. ERROR_INVALID: it is not an HTTP or HTTPS URL. */
 struct delivery *delivery_open_webhook(uv_loop_t *loop, const char *url, GError **error);
-/* Borrows `command`. */
-struct delivery *delivery_open_program(char **command);
+/* Borrows `command`. ERROR_INVALID: its program is not found, or is not executable. */
+struct delivery *delivery_open_program(char **command, GError **error);
 /* The loop must run once more afterwards. */
 void delivery_close(struct delivery *delivery);
 

@@ -134,12 +134,20 @@ def a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
 
 @scenario(seconds=90, closed=True, servers=1, agents=0)
 def an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
-    for arguments in ((), ("--webhook-file", cluster.token_file), ("--state", "/", "--", "true")):
+    for arguments, complaint in (
+        (("--state", "s"), "give either"),
+        (("--state", "s", "--webhook-file", cluster.token_file), "--webhook-file"),
+        (("--state", "/", "--", "true"), "--state"),
+        (("--", "true"), "--state is required"),
+        (("--state", "s", "--", "/no/such"), "/no/such"),
+    ):
         done = cluster.run("notify", *arguments)
         expect(done.returncode == 2 and cluster.token not in done.stderr, done)
+        expect(complaint in done.stderr, done)
     record = pathlib.Path(cluster.directory, "messages")
     script = f"[ -e {record} ] || {{ : >{record}; exec sleep 600; }}; cat >>{record}"
     options = f"--report-after 0s --resolve-after 0s --timeout {int(1000 * cluster.slow)}ms".split()
+    options += ["--state", "outage-state"]
     arguments = [cluster.brood, "-s", cluster.url(), "notify", *options, "--", "sh", "-c", script]
     notifier = cluster.programs["notify"] = Program(cluster, "notify", arguments)
     notifier.environment = cluster.environment
