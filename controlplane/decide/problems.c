@@ -16,7 +16,9 @@
 #define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 #define READ BROOD__RULE__RIGHT__READ
 
-#define LOOP_CRASHES 2       /* one crash that a restart repairs needs no operator */
+#define LOOP_CRASHES 2      /* one crash that a restart repairs needs no operator */
+#define REPEATED_FAILURES 3 /* within REPEAT_WINDOW_MS, however long each process ran */
+#define REPEAT_WINDOW_MS (15 * 60 * UINT64_C(1000))
 #define CHILDREN_IN_DETAIL 5 /* that the sentence about a node names */
 
 enum phase { NODES, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
@@ -27,6 +29,7 @@ struct problem_search {
     GPtrArray *items;  /* Brood__ClusterProblem */
     GTree *counts;     /* code → Brood__CountEntry */
     GHashTable *nodes; /* name of a silent or lost node → its item, or NULL if that is omitted */
+    GHashTable *first_events; /* see first_recent_event; NULL until needed */
     uint32_t omitted;
     enum phase phase;
     char *after; /* where the phase continues; NULL: at its beginning */
@@ -204,6 +207,50 @@ static bool is_in_crash_loop(const struct child_record *child, uint64_t now_ms)
     return follows_crash && now_ms < child->started_at_ms + (uint64_t)backoff.reset_after_ms;
 }
 
+static void release_event(void *event)
+{
+    event_unref(event);
+}
+
+/* The earliest event within REPEAT_WINDOW_MS about a process of the child's current assignment, or
+ * NULL. The events are read once for all children. */
+static const struct event *first_recent_event(struct problem_search *search,
+                                              const struct child_record *child)
+{
+    if (search->first_events == NULL) {
+        const struct events *events = state_events(search->state);
+        search->first_events = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, release_event);
+        for (uint64_t at = events_end_position(events); at > events_first_position(events); at--) {
+            const struct event *event = events_at(events, at - 1);
+            if (event->at_ms + REPEAT_WINDOW_MS < search->now_ms) break;
+            if (event->topic != BROOD__EVENT__TOPIC__CHILD || event->incarnation == 0) continue;
+            const struct event *later = g_hash_table_lookup(search->first_events, event->name);
+            if (later == NULL || later->epoch == event->epoch)
+                g_hash_table_replace(search->first_events, (char *)event->name, event_ref(event));
+        }
+    }
+    const struct event *first = g_hash_table_lookup(search->first_events, child->name);
+    return first != NULL && first->epoch == child->epoch ? first : NULL;
+}
+
+/* Processes that outlive backoff.reset_after_ms end each streak, but the child is not well until
+ * one has run clearly longer than its predecessors. */
+static bool fails_repeatedly(struct problem_search *search, const struct child_record *child)
+{
+    const Brood__ChildRare *rare = child->rare;
+    if (rare->ends < REPEATED_FAILURES || rare->streak == 0 || rare->streak >= rare->ends ||
+        child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
+        child->exit_at_ms + REPEAT_WINDOW_MS < search->now_ms)
+        return false;
+    if (child->exit_code == 0 && backoff_of(child).min_ms > 0) return false;
+    const struct event *first = first_recent_event(search, child);
+    uint32_t last_ended = child->incarnation - (child->state == CHILD(BACKOFF) ? 0 : 1);
+    if (first == NULL || last_ended + 1 < first->incarnation + REPEATED_FAILURES) return false;
+    uint64_t span_ms = child->exit_at_ms - MIN(child->exit_at_ms, first->at_ms);
+    uint64_t interval_ms = span_ms / (last_ended - first->incarnation);
+    return search->now_ms < MAX(child->started_at_ms, child->exit_at_ms) + 2 * interval_ms;
+}
+
 /* Whether the revision was applied before `at_ms`. True if its events are no longer kept. */
 static bool is_before(const struct state *state, uint64_t revision, uint64_t at_ms)
 {
@@ -223,7 +270,7 @@ static bool is_slow_to_start(const struct problem_search *search, const struct c
 
 /* One that is just being placed, started or stopped is not down yet. The failure of a job, or of
  * one of its attempts, is a result: a job is down only if it cannot get a node, start or stop. */
-static bool is_down(const struct problem_search *search, const struct child_record *child)
+static bool is_down(struct problem_search *search, const struct child_record *child)
 {
     bool job = spec_is_job(child->spec), stuck = false;
     switch (child->state) {
@@ -237,11 +284,12 @@ static bool is_down(const struct problem_search *search, const struct child_reco
     case CHILD(RUNNING): break;
     default: return false;
     }
-    return stuck || (!job && is_in_crash_loop(child, search->now_ms));
+    return stuck ||
+           (!job && (is_in_crash_loop(child, search->now_ms) || fails_repeatedly(search, child)));
 }
 
 /* The code of the child's own problem, or NULL. */
-static const char *code_of(const struct problem_search *search, const struct child_record *child)
+static const char *code_of(struct problem_search *search, const struct child_record *child)
 {
     if (child_awaits_data(child)) return "data_unavailable";
     if (child->state == CHILD(UNKNOWN) && child->node != NULL &&
@@ -262,14 +310,18 @@ static void add_child(struct problem_search *search, const struct child_record *
     if (problem == NULL) return;
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)child->state);
     bool loops = is_in_crash_loop(child, search->now_ms);
-    if (loops && child->reason[0] == '\0')
+    bool repeats = fails_repeatedly(search, child);
+    if (repeats && child->reason[0] == '\0')
+        problem->detail =
+            g_strdup_printf("%s: it fails repeatedly, %u times so far", state, child->rare->ends);
+    else if (loops && child->reason[0] == '\0')
         problem->detail =
             g_strdup_printf("%s: it has crashed %u times in a row", state, child->rare->streak);
     else problem->detail = state_and_reason(state, child->reason);
     if (child_awaits_data(child))
         problem->advice = g_strdup("resolve what keeps it from starting; use --rebind only if its "
                                    "data is lost, or you have copied it");
-    else if (loops || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
+    else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
              child->state == CHILD(STARTING))
         problem->advice = g_strdup_printf("brood logs %s; brood show %s", child->name, child->name);
     else problem->advice = g_strconcat("brood show ", child->name, NULL);
@@ -379,6 +431,7 @@ Brood__ClusterProblems *problem_search_finish(struct problem_search *search)
     g_ptr_array_unref(search->items);
     g_tree_destroy(search->counts);
     g_hash_table_unref(search->nodes);
+    g_clear_pointer(&search->first_events, g_hash_table_unref);
     g_free(search->after);
     g_free(search);
     return problems;

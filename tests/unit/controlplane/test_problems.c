@@ -181,6 +181,34 @@ START_TEST(a_crash_loop_is_one_problem_until_the_child_has_run_long_enough)
 }
 END_TEST
 
+static void fail_after(const char *name, uint64_t life_ms)
+{
+    now_ms += life_ms;
+    exit_with(name, 1);
+    submit(start(name, CHILD(RUNNING)));
+}
+
+START_TEST(repeated_failures_are_one_problem_until_the_child_is_stable)
+{
+    place("a", "");
+    submit(start("a", CHILD(RUNNING)));
+    fail_after("a", 30 * SECOND);
+    fail_after("a", 30 * SECOND);
+    ck_problems("");
+    fail_after("a", 30 * SECOND);
+    for (int i = 0; i < 40; i++) {
+        ck_problems("child/a=child_down");
+        now_ms += 30 * SECOND;
+        ck_problems("child/a=child_down");
+        fail_after("a", 0);
+    }
+    now_ms += 70 * SECOND;
+    ck_problems("");
+    fail_after("a", DAY);
+    ck_problems("");
+}
+END_TEST
+
 START_TEST(a_crash_loop_ends_when_the_child_is_stopped)
 {
     crash_twice("a");
@@ -356,6 +384,7 @@ TCase *problem_tests(void)
     tcase_add_test(tests, what_is_stuck_is_a_problem_though_it_never_ran);
     tcase_add_loop_test(tests, a_pause_after_a_success_is_no_problem, 0, 2);
     tcase_add_test(tests, a_crash_loop_is_one_problem_until_the_child_has_run_long_enough);
+    tcase_add_test(tests, repeated_failures_are_one_problem_until_the_child_is_stable);
     tcase_add_test(tests, a_crash_loop_ends_when_the_child_is_stopped);
     tcase_add_test(tests, an_old_crash_loop_does_not_return_on_another_node);
     tcase_add_test(tests, starts_that_time_out_are_a_crash_loop);
