@@ -28,16 +28,36 @@ static void add_note(cJSON *status, const char *format, ...)
 
 /* ---------------------------------------------------------------- problems and warnings */
 
-/* Adds either the alarms or the other problems. The text of an alarm names its server or node. */
-static void add_leader_problems(cJSON *status, const cJSON *problems, bool alarms)
+/* The follower that raised this alarm about itself; 0 if the leader raised it. */
+static uint64_t follower_of(const struct status_known *known, const cJSON *alarm)
+{
+    if (!json_is(alarm, "subject_type", "server") || json_is(alarm, "code", "server_unreachable"))
+        return 0;
+    uint64_t id = g_ascii_strtoull(json_string_or_empty(alarm, "subject"), NULL, 10);
+    return id != known->cluster->answered_by ? id : 0;
+}
+
+static bool has_responded(const struct status_known *known, uint64_t server)
+{
+    for (size_t i = 0; i < known->server_count; i++)
+        if (known->servers[i].id == server) return known->servers[i].cluster != NULL;
+    return false;
+}
+
+/* Adds either the alarms or the other problems. The text of the leader's alarms names their server
+ * or node. A follower's own response is newer than the leader's copy, and replaces it. */
+static void add_leader_problems(cJSON *status, const struct status_known *known, bool alarms)
 {
     const cJSON *problem = NULL;
-    cJSON_ArrayForEach(problem, json_member(problems, "items"))
+    cJSON_ArrayForEach(problem, json_member(known->problems, "items"))
     {
         if (json_true(problem, "alarm") != alarms) continue;
+        uint64_t follower = follower_of(known, problem);
+        if (follower != 0 && has_responded(known, follower)) continue;
         g_autofree char *subject = g_strconcat(json_string_or_empty(problem, "subject_type"), " ",
                                                json_string_or_empty(problem, "subject"), NULL);
-        add_problem(status, alarms ? "cluster" : subject, json_string_or_empty(problem, "advice"),
+        add_problem(status, alarms && follower == 0 ? "cluster" : subject,
+                    json_string_or_empty(problem, "advice"),
                     json_string_or_empty(problem, "detail"));
     }
 }
@@ -169,17 +189,14 @@ cJSON *status_assemble(const struct status_known *known)
 {
     cJSON *status = status_new();
     const cJSON *item = NULL;
-    add_leader_problems(status, known->problems, true);
+    add_leader_problems(status, known, true);
     add_warnings(status, known->cluster, NULL);
     for (size_t i = 0; i < known->server_count; i++)
         if (known->servers[i].id != known->cluster->answered_by)
             add_follower(status, &known->servers[i]);
-    if (known->through_proxy && known->cluster->n_servers > 1)
-        add_note(status, "the followers cannot be asked through a proxy, so alarms about their "
-                         "disks and certificates are not included");
     if (known->scoped)
         add_note(status, "this report covers only the children in the token's scope");
-    add_leader_problems(status, known->problems, false);
+    add_leader_problems(status, known, false);
     if (json_number(known->problems, "omitted") > 0)
         add_note(status, "problems that are not listed, because there are too many: %.0f",
                  json_number(known->problems, "omitted"));

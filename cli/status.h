@@ -25,8 +25,7 @@ struct status_known {
     const cJSON *paused;              /* deployments */
     const struct status_server *servers;
     size_t server_count;
-    bool through_proxy; /* so the followers could not be asked */
-    bool scoped;        /* the token may read only a part of the cluster */
+    bool scoped; /* the token may read only a part of the cluster */
 };
 /* {"ok":…,"summary":"3 servers, …","tolerance":{…},"problems":[{"subject","detail","advice"}],
  * "warnings":["…"],"notes":["…"]}, for cJSON_Delete. Only problems make "ok" false. Notes need no

@@ -201,6 +201,7 @@ struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplan
     uv_prepare_start(&plane->turn, on_turn);
     uv_timer_start(&plane->tick, on_tick, TICK_MS, TICK_MS);
     plane->leader = leader_loop_open(loop, plane->proposals, plane->state, plane->status);
+    plane->peer_reports = peer_reports_new();
     return plane;
 }
 
@@ -241,5 +242,6 @@ void controlplane_free(struct controlplane *plane)
     proposals_free(plane->proposals);
     shared_state_free(plane->state);
     status_board_free(plane->status);
+    peer_reports_free(plane->peer_reports);
     g_free(plane);
 }

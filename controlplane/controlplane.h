@@ -5,6 +5,7 @@
 
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/leader_loop.h"
+#include "controlplane/peer_reports.h"
 #include "controlplane/proposals.h"
 #include "controlplane/server_status.h"
 #include "controlplane/shared_state.h"
@@ -23,6 +24,7 @@ struct controlplane {
     struct shared_state *state;
     struct status_board *status;
     struct leader_loop *leader;
+    struct peer_reports *peer_reports;
 
     /* Private. */
     struct controlplane_options options;

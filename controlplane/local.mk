@@ -9,6 +9,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/loop_watch.c controlplane/loop_watch.h \
 	controlplane/membership_loop.c controlplane/membership_loop.h \
 	controlplane/proposals.c controlplane/proposals.h \
+	controlplane/peer_reports.c controlplane/peer_reports.h \
 	controlplane/server_status.c controlplane/server_status.h \
 	controlplane/shared_state.c controlplane/shared_state.h \
 	controlplane/consensus/aio_release.c controlplane/consensus/aio_release.h \

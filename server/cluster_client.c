@@ -144,6 +144,16 @@ void cluster_client_get_cluster(struct cluster_client *client, const char *addre
     send_request(client, request, done);
 }
 
+void cluster_client_get_own_view(struct cluster_client *client, const char *address,
+                                 cluster_client_done done)
+{
+    const struct call_request request = {.method = "GET",
+                                         .server = address,
+                                         .path = "/v1/cluster?stale",
+                                         .response_type = &brood__cluster__descriptor};
+    send_request(client, request, done);
+}
+
 void cluster_client_add_server(struct cluster_client *client, const char *address,
                                const Brood__ServerSelf *self, uint64_t replaces,
                                cluster_client_done done)

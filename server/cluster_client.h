@@ -1,5 +1,5 @@
-/* cluster_client.h — periodic requests to the API of other servers, on a loop of its own. For a
- * server that cannot use Raft: before it is a member, or afterwards. One thread at a time. */
+/* cluster_client.h — periodic requests to the API of other servers, on a loop of its own. For what
+ * Raft cannot carry, as before a server is a member, or afterwards. One thread at a time. */
 #ifndef BROOD_SERVER_CLUSTER_CLIENT_H
 #define BROOD_SERVER_CLUSTER_CLIENT_H
 
@@ -44,6 +44,9 @@ void cluster_client_get_self(struct cluster_client *client, const char *address,
 /* The message is a Brood__Cluster as the leader sees it; a follower's own view may be stale. */
 void cluster_client_get_cluster(struct cluster_client *client, const char *address,
                                 cluster_client_done done);
+/* The message is a Brood__Cluster as that server itself sees it. */
+void cluster_client_get_own_view(struct cluster_client *client, const char *address,
+                                 cluster_client_done done);
 /* Requests that `self`, which has a directory token, be added in place of server `replaces` (0:
  * none). */
 void cluster_client_add_server(struct cluster_client *client, const char *address,

@@ -1,5 +1,6 @@
 #include "server/removal_watch.h"
 
+#include "base/clock.h"
 #include "base/threads/background.h"
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
@@ -22,6 +23,7 @@ struct removal_watch {
     const char *version;
     char **addresses;       /* known at the start; queried in addition to those in the state */
     unsigned release_pause; /* ticks until the release may be reported again */
+    unsigned poll_pause;    /* ticks until the leader polls the other servers again */
     char *cluster_id;       /* NULL: to be learnt, from the state or from the others */
 };
 
@@ -74,6 +76,22 @@ static void report_release(struct removal_watch *watch, const char *leader)
     cluster_client_report_release(&watch->client, leader, watch->id, &release);
 }
 
+static void on_peer_view(const struct call_response *response, void *data)
+{
+    const struct removal_watch *watch = data;
+    const Brood__Cluster *view = response->message;
+    if (view != NULL && g_strcmp0(view->cluster_id, watch->cluster_id) == 0)
+        peer_reports_put(watch->plane->peer_reports, view, clock_boot_ms());
+}
+
+static void poll_peers(struct removal_watch *watch, char **addresses)
+{
+    watch->poll_pause = PEER_REPORT_INTERVAL_MS / POLL_MS;
+    for (size_t i = 0; addresses[i] != NULL; i++)
+        if (strcmp(addresses[i], watch->identity->self->http) != 0)
+            cluster_client_get_own_view(&watch->client, addresses[i], on_peer_view);
+}
+
 static void on_tick(void *data)
 {
     struct removal_watch *watch = data;
@@ -103,6 +121,8 @@ static void on_tick(void *data)
     if (first_token && status.leader_http[0] != '\0')
         cluster_client_bootstrap_token(&watch->client, status.leader_http,
                                        watch->tokens->admin_hash);
+    if (watch->poll_pause > 0) watch->poll_pause -= 1;
+    if (status.leads && watch->poll_pause == 0) poll_peers(watch, addresses);
 
     bool in_doubt = !status.leads && (!member || status.last_contact_ms > SILENCE_MS);
     if (!in_doubt || watch->client.pending > 0) return;

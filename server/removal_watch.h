@@ -4,7 +4,7 @@
  *
  * The same thread keeps the servers' addresses in server.json, which may wait for the disk. It also
  * reports this server's release (raft_fsm/format.h) and the first admin token of --admin-token-file
- * to the leader. */
+ * to the leader. On the leader it polls the other servers for controlplane/peer_reports.h. */
 #ifndef BROOD_SERVER_REMOVAL_WATCH_H
 #define BROOD_SERVER_REMOVAL_WATCH_H
 

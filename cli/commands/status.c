@@ -22,14 +22,15 @@ static const struct cli_option status_options[] = {
 
 /* ---------------------------------------------------------------- requests */
 
-/* Queries the servers that the leader reaches. For the others the leader has an alarm. */
+/* Queries the servers that the leader reaches. For the others the leader has an alarm. Through
+ * a proxy none can be queried, and the leader's slightly older copy of their alarms is used. */
 static cJSON *assemble_with_servers(struct api *api, struct status_known known)
 {
     g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
     g_autofree struct status_server *servers =
         g_new0(struct status_server, known.cluster->n_servers);
-    known.through_proxy = endpoints_have_proxy(api_endpoints(api));
-    for (size_t i = 0; !known.through_proxy && i < known.cluster->n_servers; i++) {
+    bool through_proxy = endpoints_have_proxy(api_endpoints(api));
+    for (size_t i = 0; !through_proxy && i < known.cluster->n_servers; i++) {
         const Brood__ClusterServer *server = known.cluster->servers[i];
         if (!server->reachable) continue;
         servers[urls->len].id = server->id;

@@ -144,6 +144,23 @@ static void of_other_servers(const struct alarms *alarms)
     }
 }
 
+void alarms_each_of_followers(struct http_thread *thread, alarm_function *each, void *data)
+{
+    if (!thread->status.leads) return;
+    struct server_peer peers[PEERS_MAX];
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
+
+    for (size_t i = 0; i < count; i++) {
+        if (!peers[i].reachable || peers[i].id == thread->status.id) continue;
+        struct peer_report *report =
+            peer_reports_get(thread->plane->peer_reports, peers[i].id, clock_boot_ms());
+        if (report == NULL) continue;
+        for (guint j = 0; j < report->alarms->len; j++)
+            each(g_ptr_array_index(report->alarms, j), data);
+        peer_report_unref(report);
+    }
+}
+
 /* ------------------------------------------------------------------ nodes */
 
 struct bad_nodes {

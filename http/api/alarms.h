@@ -11,8 +11,11 @@ typedef void alarm_function(const Brood__Alarm *alarm, void *data);
 /* Calls `each` for every alarm. With the read lock held, after http_thread_status. */
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
                  void *data);
-/* The same for warnings: nothing has failed, but the cluster is less protected than an operator may
- * expect. `tolerance` is that of cluster_leases_tolerance. */
+/* On the leader, the same for the alarms that the servers it reaches have reported about
+ * themselves. Their codes are not literals. Needs no lock. */
+void alarms_each_of_followers(struct http_thread *thread, alarm_function *each, void *data);
+/* The same as alarms_each for warnings: nothing has failed, but the cluster is less protected than
+ * an operator may expect. `tolerance` is that of cluster_leases_tolerance. */
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Tolerance *tolerance, alarm_function *each, void *data);
 /* What an operator should do about an alarm; static. NULL for an unknown code. */

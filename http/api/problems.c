@@ -18,6 +18,7 @@ Brood__ClusterProblems *problems_find(struct request *request)
     struct problem_search *search = problem_search_new(request->caller.rules, clock_wall_ms());
     alarms_each(request->thread, request_read_lock(request), add_alarm, search);
     request_read_unlock(request);
+    alarms_each_of_followers(request->thread, add_alarm, search);
     uint64_t index = request->shown_index;
     for (bool more = true; more;) {
         more = problem_search_step(search, request_read_lock(request));

@@ -15,18 +15,6 @@ groups:
           summary: "Problem: {{ $labels.id }}"
           description: "`brood status` has the details and the advice."
 
-      # What only a follower knows, such as its disk. One that is cut off is the leader's problem server_unreachable.
-      - alert: BroodFollowerAlarm
-        expr: >
-          brood_alarms{code!~"no_leader|leader_silent"}
-          and ignoring (code) brood_leader == 0
-          and ignoring (code) brood_has_leader == 1
-        for: 2m
-        labels: {severity: critical}
-        annotations:
-          summary: "server {{ $labels.instance }}: {{ $labels.code }}"
-          description: "`brood status` has the details and the advice."
-
       - alert: BroodNoLeader
         expr: max without (instance) (brood_leader) == 0 or absent(brood_leader)
         for: 1m

@@ -48,7 +48,8 @@ START_TEST(the_problems_are_those_of_the_leader)
 {
     g_autofree char *text = report_of(
         "{'omitted':7,'items':["
-        "{'subject_type':'server','subject':'3','alarm':true,'detail':'no answer','advice':'a'},"
+        "{'subject_type':'server','subject':'3','code':'server_unreachable',"
+        "'alarm':true,'detail':'no answer','advice':'a'},"
         "{'subject_type':'child','subject':'web','code':'of_a_later_version','detail':'down'}]}",
         "[]", "[]");
     ck_assert_str_eq(text, "cluster: no answer\nchild web: down\n"
@@ -111,15 +112,22 @@ START_TEST(what_another_server_says_of_itself_counts)
 }
 END_TEST
 
-START_TEST(followers_that_a_proxy_hides_are_a_note)
+START_TEST(an_alarm_of_a_follower_is_listed_once)
 {
-    message_autofree Brood__Cluster *cluster = parse_cluster("{'servers':[{'id':1},{'id':2}]}");
-    g_autoptr(cJSON) status =
-        status_assemble(&(struct status_known){.cluster = cluster, .through_proxy = true});
-    const cJSON *notes = json_member(status, "notes");
-    ck_assert(json_true(status, "ok"));
-    ck_assert_int_eq(cJSON_GetArraySize(notes), 1);
-    ck_assert_ptr_nonnull(strstr(notes->child->valuestring, "through a proxy"));
+    message_autofree Brood__Cluster *cluster = parse_cluster("{'answered_by':1}");
+    message_autofree Brood__Cluster *second =
+        parse_cluster("{'answered_by':2,'alarms':[{'code':'disk_low','server':2,'detail':'new'}]}");
+    g_autoptr(cJSON) listed = parse("{'items':[{'alarm':true,'code':'disk_low',"
+                                    "'subject_type':'server','subject':'2','detail':'old'}]}");
+    struct status_server server = {2, second, NULL};
+    for (size_t asked = 0; asked <= 1; asked++) {
+        g_autoptr(cJSON) status = status_assemble(&(struct status_known){
+            .cluster = cluster, .problems = listed, .servers = &server, .server_count = asked});
+        const cJSON *problems = json_member(status, "problems");
+        ck_assert_int_eq(cJSON_GetArraySize(problems), 1);
+        ck_assert_str_eq(json_string(problems->child, "subject"), "server 2");
+        ck_assert_str_eq(json_string(problems->child, "detail"), asked == 1 ? "new" : "old");
+    }
 }
 END_TEST
 
@@ -161,7 +169,7 @@ Suite *status_suite(void)
     tcase_add_test(tests, a_failed_job_without_a_schedule_is_a_note);
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
-    tcase_add_test(tests, followers_that_a_proxy_hides_are_a_note);
+    tcase_add_test(tests, an_alarm_of_a_follower_is_listed_once);
     tcase_add_test(tests, warnings_are_not_problems_and_are_reported_once);
     tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);
     suite_add_tcase(suite, tests);

@@ -404,7 +404,13 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         follower = grown.at(number % 3 + 1)
         grown.disks[follower].fill(leave=13 * 1024 * 1024)
         wait_until(
-            "brood status tells of the disk of a follower, which alone knows it",
+            "the leader lists the follower's alarm as a problem",
+            lambda: f"server/{follower.number}/disk_low"
+            in [problem["id"] for problem in leader.api("GET", "/v1/problems")[1]["items"]],
+            20 * cluster.slow,
+        )
+        wait_until(
+            "brood status tells of the disk of a follower",
             lambda: f"server {follower.number}: "
             in subprocess.run(
                 [cluster.brood, "-s", leader.http, "status"],

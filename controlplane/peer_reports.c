@@ -1,0 +1,73 @@
+#include "controlplane/peer_reports.h"
+
+#include "base/message.h"
+
+#include <string.h>
+
+struct peer_reports {
+    GMutex lock;
+    GHashTable *by_server; /* &report->server → struct peer_report */
+};
+
+static void clear_report(void *data)
+{
+    const struct peer_report *report = data;
+    g_ptr_array_unref(report->alarms);
+}
+
+static void release_report(void *report)
+{
+    g_atomic_rc_box_release_full(report, clear_report);
+}
+
+void peer_report_unref(struct peer_report *report)
+{
+    release_report(report);
+}
+
+static void free_alarm(void *alarm)
+{
+    message_free(alarm);
+}
+
+struct peer_reports *peer_reports_new(void)
+{
+    struct peer_reports *reports = g_new(struct peer_reports, 1);
+    g_mutex_init(&reports->lock);
+    reports->by_server = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, release_report);
+    return reports;
+}
+
+void peer_reports_free(struct peer_reports *reports)
+{
+    g_hash_table_unref(reports->by_server);
+    g_mutex_clear(&reports->lock);
+    g_free(reports);
+}
+
+void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, uint64_t now_ms)
+{
+    struct peer_report *report = g_atomic_rc_box_new(struct peer_report);
+    *report = (struct peer_report){.server = view->answered_by,
+                                   .received_ms = now_ms,
+                                   .alarms = g_ptr_array_new_with_free_func(free_alarm)};
+    for (size_t i = 0; i < view->n_alarms; i++) {
+        const Brood__Alarm *alarm = view->alarms[i];
+        if (alarm->server == report->server && alarm->code != NULL &&
+            strcmp(alarm->code, "no_leader") != 0 && strcmp(alarm->code, "leader_silent") != 0)
+            g_ptr_array_add(report->alarms, message_copy(&alarm->base));
+    }
+    g_mutex_lock(&reports->lock);
+    g_hash_table_replace(reports->by_server, &report->server, report);
+    g_mutex_unlock(&reports->lock);
+}
+
+struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t server, uint64_t now_ms)
+{
+    g_mutex_lock(&reports->lock);
+    struct peer_report *report = g_hash_table_lookup(reports->by_server, &server);
+    bool is_fresh = report != NULL && now_ms <= report->received_ms + PEER_REPORT_MAX_AGE_MS;
+    report = is_fresh ? g_atomic_rc_box_acquire(report) : NULL;
+    g_mutex_unlock(&reports->lock);
+    return report;
+}

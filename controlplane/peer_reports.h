@@ -1,0 +1,33 @@
+/* peer_reports.h — what the other servers have last reported about themselves. These facts are not
+ * replicated, since that would need the disk that may be full. The leader polls for them
+ * (server/removal_watch.h) and keeps them in memory. Any thread; times are from clock_boot_ms. */
+#ifndef BROOD_CONTROLPLANE_PEER_REPORTS_H
+#define BROOD_CONTROLPLANE_PEER_REPORTS_H
+
+#include "model/brood.pb-c.h"
+#include <glib.h>
+
+#define PEER_REPORT_INTERVAL_MS 3000
+#define PEER_REPORT_MAX_AGE_MS 15000 /* a few failed requests do not end an alarm */
+
+/* Immutable and reference-counted. */
+struct peer_report {
+    uint64_t server;
+    uint64_t received_ms;
+    /* Brood__Alarm: those about the server itself, except for its contact with the leader, which
+     * the leader judges better. */
+    GPtrArray *alarms;
+};
+void peer_report_unref(struct peer_report *report);
+
+struct peer_reports;
+struct peer_reports *peer_reports_new(void);
+void peer_reports_free(struct peer_reports *reports);
+/* Replaces the report of the server that sent `view`, its response to GET /v1/cluster?stale.
+ * Copies what it keeps. */
+void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, uint64_t now_ms);
+/* For peer_report_unref. NULL if there is none, or it is older than PEER_REPORT_MAX_AGE_MS. */
+struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t server,
+                                     uint64_t now_ms);
+
+#endif
