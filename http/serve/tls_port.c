@@ -111,8 +111,9 @@ static void refuse_plain_http(struct tls_connection *connection)
     Brood__Problem problem = problem_from_fault(&fault);
     size_t size = 0;
     g_autofree char *body = json_encode_text(&problem.base, &size);
+    /* By X-Brood-Index a client tells this from the error page of a proxy. */
     g_autofree char *response =
-        g_strdup_printf("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n"
+        g_strdup_printf("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nX-Brood-Index: 0\r\n"
                         "Content-Type: " PROBLEM_CONTENT_TYPE "\r\nContent-Length: %zu\r\n\r\n%s\n",
                         size + 1, body);
     send(connection->fd, response, strlen(response), MSG_NOSIGNAL); /* a new socket has room */

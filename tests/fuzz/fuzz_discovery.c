@@ -31,7 +31,8 @@ static struct host find_host(const char *name, void *data)
 {
     static const char *const addresses[] = {"192.0.2.2", "2001:db8::2", NULL};
     (void)data;
-    g_assert(strcmp(name, "example.com") == 0);
+    if (strcmp(name, "\x01") == 0) return (struct host){HOST_KNOWN, &addresses[2]}; /* none */
+    g_assert(strcmp(name, "example.com") == 0); /* a query's own name is never resolved */
     return (struct host){HOST_KNOWN, addresses};
 }
 
