@@ -345,7 +345,7 @@ static void convert_life(struct service *service)
                                                                             : NULL;
     if (policy == NULL) refuse(service, "restart");
     draft_set_text(child, "restart", policy, restart ?: "compose's default");
-    if (text_among(restart, "on-failure:*")) {
+    if (restart != NULL && text_among(restart, "on-failure:*")) {
         double retries = text_integer(strchr(restart, ':') + 1, 10);
         if (isnan(retries)) refuse(service, "restart");
         if (retries > 0) draft_set_retries(child, retries, NAN, restart);

@@ -564,6 +564,7 @@ static GLogWriterOutput record_entry(GLogLevelFlags level, const GLogField *fiel
 
 static void open_with_journal(void)
 {
+    g_clear_pointer(&entries, g_async_queue_unref); /* of an earlier test in this process */
     entries = g_async_queue_new_full(g_free);
     reopen((struct logs_options){.journal = record_entry});
 }
