@@ -4371,6 +4371,7 @@ components:
         waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest"}
         waited_ms: {"type": "integer", "format": "int64"}
         reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived"}
+        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader raises the alarm `agent_credentials_refused`"}
         terms_version: {"type": "integer", "format": "int64", "description": "The version of the lease terms that the agent has"}
         terms_applied: {"type": "boolean", "description": "Its warden has them too, so that no earlier version is in effect on the node"}
         witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "format": "int64", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "format": "int64", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "format": "int64", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started"}}}
