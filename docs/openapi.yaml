@@ -2573,7 +2573,7 @@ paths:
       operationId: listTokens
       tags: ["tokens"]
       summary: "List tokens"
-      description: "Those that the caller may manage, expired ones included."
+      description: "Those that the caller may manage, expired ones included. A caller with an expiry does not see those that outlive it, except the tokens of nodes."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -3990,7 +3990,7 @@ components:
         name: {"type": "string", "description": "Shown in events. For a join token, the node’s name"}
         kind: {"type": "string", "enum": ["user", "join"], "x-default": "user"}
         rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token"}
-        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: it never expires. For a join token one hour, and at most 24"}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: it never expires. For a join token one hour, and at most 24. It is shortened to the caller’s own expiry"}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "Of a random secret of 32 to 256 characters that the client has made. Default: the server makes one"}
     TokenHash:
       type: object

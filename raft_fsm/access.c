@@ -207,13 +207,78 @@ static bool may_run(struct trial *trial, const Brood__ChildSpec *spec,
         trial->token->name, user, spec->name, why);
 }
 
+/* The change of the active deployment that writes this name, or NULL. */
+static const struct change *pending_change(const struct state *state, const char *name)
+{
+    const struct change *change = state_change(state, name);
+    const struct step *step = change == NULL ? state_step(state, name) : NULL;
+    return step != NULL ? step->change : change;
+}
+
+/* The group of this name, and whatever has the name or is about to get it. */
+static bool may_share_name(struct trial *trial, const char *name)
+{
+    const struct change *pending = pending_change(trial->state, name);
+    return access_group(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+           access_name(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+           (pending == NULL || pending->target == NULL ||
+            access_change(trial->state, trial->token, DEPLOY, pending, trial->fault));
+}
+
+/* DNS also reads "x.name" and "x.group" as the name and the group "x" (docs/discovery.md). */
+static bool may_share_aliases(struct trial *trial, const char *name)
+{
+    static const char *const suffixes[] = {".name", ".group"};
+    for (size_t i = 0; i < G_N_ELEMENTS(suffixes); i++) {
+        g_autofree char *longer = g_strconcat(name, suffixes[i], NULL);
+        if (!may_share_name(trial, longer)) return false;
+        if (!g_str_has_suffix(name, suffixes[i])) continue;
+        g_autofree char *shorter = g_strndup(name, strlen(name) - strlen(suffixes[i]));
+        if (!may_share_name(trial, shorter)) return false;
+    }
+    return true;
+}
+
+/* For a new child, service or registered name. DNS prefers it to a group of the same name. */
+static bool may_claim(struct trial *trial, const char *name)
+{
+    return token_allows_all(trial->token, DEPLOY) ||
+           (access_group(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+            may_share_aliases(trial, name));
+}
+
+/* The same for a child unless it exists, and for its surge replica. */
+static bool may_claim_child(struct trial *trial, const char *name, bool start_first)
+{
+    g_autofree char *surge = start_first ? g_strconcat(name, SURGE_SUFFIX, NULL) : NULL;
+    return (state_child(trial->state, name) != NULL || may_claim(trial, name)) &&
+           (surge == NULL || may_claim(trial, surge));
+}
+
+/* The same for each replica of a service with this count, which may be COUNT_PER_NODE. */
+static bool may_claim_replicas(struct trial *trial, const char *service, int64_t count,
+                               bool start_first)
+{
+    if (token_allows_all(trial->token, DEPLOY)) return true;
+    for (int64_t i = 0; i < MIN(count, LIMIT_MANIFEST_CHILDREN); i++) {
+        g_autofree char *name = replica_name(service, (uint32_t)i);
+        if (!may_claim_child(trial, name, start_first)) return false;
+    }
+    if (count != COUNT_PER_NODE) return true;
+    for (struct node_cursor at = {0}; state_next_node(trial->state, &at);) {
+        g_autofree char *name = replica_name_on_node(service, at.node->name);
+        if (!may_claim_child(trial, name, start_first)) return false;
+    }
+    return true;
+}
+
 /* A member gets the group's messages, and the traffic of those who look the group up. */
 static bool may_enter(struct trial *trial, const char *group)
 {
     if (trial->groups == NULL)
         trial->groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return !g_hash_table_add(trial->groups, g_strdup(group)) ||
-           access_group(trial->state, trial->token, DEPLOY, group, trial->fault);
+           (may_share_name(trial, group) && may_share_aliases(trial, group));
 }
 
 struct supervised {
@@ -264,9 +329,7 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
 /* A write would end the rollout, and inherit the secrets that this was to give the name. */
 static bool may_preempt(struct trial *trial, const char *name)
 {
-    const struct change *pending = state_change(trial->state, name);
-    const struct step *step = pending == NULL ? state_step(trial->state, name) : NULL;
-    if (step != NULL) pending = step->change;
+    const struct change *pending = pending_change(trial->state, name);
     return pending == NULL || pending->target == NULL ||
            (access_change(trial->state, trial->token, DEPLOY, pending, trial->fault) &&
             may_replace(trial, name, pending->target, state_child(trial->state, name)));
@@ -345,15 +408,22 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
     if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
         !may_enter(trial, spec->name))
         return blame(trial, "/name");
+    if (!exists && !may_claim(trial, spec->name)) return blame(trial, "/name");
     return may_run(trial, spec, &subject) && may_replace_all(trial, spec->name);
+}
+
+/* For a change that writes no spec: a removal, a rebind, or the groups that it has joined. */
+static bool may_alter(struct trial *trial, const char *name)
+{
+    return access_name(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+           may_replace_all(trial, name);
 }
 
 /* `spec` is NULL for a removal. */
 static bool may_write(struct trial *trial, const char *name, const struct spec *spec)
 {
     message_autofree Brood__ChildSpec *message = spec != NULL ? spec_unpack(spec) : NULL;
-    return spec != NULL ? may_put(trial, message)
-                        : access_name(trial->state, trial->token, DEPLOY, name, trial->fault);
+    return spec != NULL ? may_put(trial, message) : may_alter(trial, name);
 }
 
 /* A service takes over the children that have the names of its replicas. */
@@ -369,6 +439,14 @@ static bool may_adopt(struct trial *trial, const Brood__EntryRule *rule)
         if (!may_preempt(trial, name)) return false;
     }
     return true;
+}
+
+static bool may_follow_rule(struct trial *trial, const Brood__EntryRule *rule)
+{
+    if (!may_adopt(trial, rule)) return false;
+    return (rule->has_count ? may_claim_replicas(trial, rule->name, rule->count, rule->start_first)
+                            : may_claim_child(trial, rule->name, rule->start_first)) ||
+           blame(trial, "/name");
 }
 
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
@@ -416,13 +494,29 @@ static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
                    may_change_supervisor(trial, supervisor);
     for (guint i = 0; allowed && plan.plan != NULL && i < plan.plan->len; i++) {
         const Brood__PlanStep *step = plan.plan->pdata[i];
-        allowed = access_name(trial->state, trial->token, DEPLOY, step->name, trial->fault) ||
-                  blame(trial, "/prune");
+        bool is_pruned = i >= command->apply_manifest->n_children;
+        allowed = !is_pruned || may_alter(trial, step->name) || blame(trial, "/prune");
         if (allowed && rolls_back_by_itself(command->apply_manifest))
             allowed = may_fall_back(trial, step->name);
     }
     apply_result_clear(&plan);
     return allowed;
+}
+
+struct superseding {
+    struct trial *trial;
+    const Brood__ApplyManifest *manifest;
+    bool allowed;
+};
+
+static bool may_supersede(const struct deployment *older, void *data)
+{
+    struct superseding *superseding = data;
+    struct trial *trial = superseding->trial;
+    if (manifest_prunes_rollout(superseding->manifest, older))
+        superseding->allowed = access_deployment(trial->state, trial->token, DEPLOY,
+                                                 older->head->create_index, trial->fault);
+    return superseding->allowed;
 }
 
 static bool may_apply(struct trial *trial, const Brood__Command *command)
@@ -431,8 +525,13 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
     for (size_t i = 0; i < manifest->n_children; i++)
         if (!may_put(trial, manifest->children[i])) return false;
     for (size_t i = 0; i < manifest->n_rules; i++)
-        if (!may_adopt(trial, manifest->rules[i])) return false;
-    if (token_allows_all(trial->token, DEPLOY) && !rolls_back_by_itself(manifest)) return true;
+        if (!may_follow_rule(trial, manifest->rules[i])) return false;
+    if (token_allows_all(trial->token, DEPLOY) && !manifest->prune &&
+        !rolls_back_by_itself(manifest))
+        return true;
+    struct superseding superseding = {trial, manifest, true};
+    state_each_active_deployment(trial->state, may_supersede, &superseding);
+    if (!superseding.allowed) return blame(trial, "/prune");
     return may_name_supervisor(trial, manifest) && may_follow_plan(trial, command);
 }
 
@@ -441,7 +540,11 @@ static bool may_carry_out(struct trial *trial, const struct deployment *deployme
 {
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
-        if (!may_write(trial, change->name, returns ? change->before : change->target))
+        const struct spec *spec = returns ? change->before : change->target;
+        if (!may_write(trial, change->name, spec)) return false;
+        if (spec != NULL && spec->service != NULL &&
+            !may_claim_replicas(trial, change->name, returns ? change->count_before : change->count,
+                                change->rule != NULL && change->rule->start_first))
             return false;
     }
     return !returns || deployment->supervisor_before == NULL ||
@@ -474,7 +577,9 @@ static bool may_steer(struct trial *trial, const Brood__DeploymentRequest *reque
     case BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE: return may_carry_out(trial, deployment, false);
     default:
         for (size_t i = 0; i < deployment->change_count; i++)
-            if (!may_write(trial, deployment->changes[i].name, NULL)) return false;
+            if (!access_name(trial->state, trial->token, DEPLOY, deployment->changes[i].name,
+                             trial->fault))
+                return false;
         return true;
     }
 }
@@ -486,6 +591,9 @@ static bool may_request(struct trial *trial, const Brood__ServiceRequest *reques
     switch (request->kind) {
     case BROOD__SERVICE_REQUEST__KIND__REMOVE: return may_write(trial, request->name, NULL);
     case BROOD__SERVICE_REQUEST__KIND__SCALE:
+        if (service == NULL) return may_alter(trial, request->name);
+        return may_write(trial, request->name, service->spec) &&
+               may_claim_replicas(trial, request->name, request->count, service->start_first);
     case BROOD__SERVICE_REQUEST__KIND__SECRETS:
         return may_write(trial, request->name, service != NULL ? service->spec : NULL);
     case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
@@ -506,14 +614,33 @@ static bool may_all(struct trial *trial, Brood__Rule__Right right)
            token_lacks(trial->token, right, "all", NULL, trial->fault);
 }
 
-static bool may_touch(struct trial *trial, Brood__Rule__Right right, const char *name)
-{
-    return access_name(trial->state, trial->token, right, name, trial->fault);
-}
-
 static bool may_register(struct trial *trial, const char *name)
 {
-    return access_registered(trial->token, DEPLOY, name, trial->fault);
+    return access_registered(trial->token, DEPLOY, name, trial->fault) &&
+           (state_name(trial->state, name) != NULL || may_claim(trial, name));
+}
+
+static bool may_remove_service(const struct service_record *service, void *data)
+{
+    struct supervised *supervised = data;
+    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
+        supervised->allowed = may_replace(supervised->trial, service->name, service->spec, NULL);
+    return supervised->allowed;
+}
+
+static bool may_remove_child(const struct child_record *child, void *data)
+{
+    struct supervised *supervised = data;
+    return supervised->allowed = may_replace(supervised->trial, child->name, child->spec, child);
+}
+
+static bool may_remove_supervisor(struct trial *trial, const char *name)
+{
+    struct supervised supervised = {trial, name, may_change_supervisor(trial, name)};
+    if (supervised.allowed && state_supervisor(trial->state, name) != NULL)
+        state_each_supervised(trial->state, name, may_remove_child, &supervised);
+    if (supervised.allowed) state_each_service(trial->state, NULL, may_remove_service, &supervised);
+    return supervised.allowed;
 }
 
 static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_t count)
@@ -541,7 +668,11 @@ static bool may_revoke(struct trial *trial, const char *id)
 {
     const struct token_record *record = state_token(trial->state, id);
     if (record == NULL) return !g_str_has_prefix(id, TOKEN_NODE_PREFIX) || may_all(trial, ADMIN);
-    return may_administer(trial, record->token->rules, record->token->n_rules);
+    return may_administer(trial, record->token->rules, record->token->n_rules) &&
+           (token_outlasts(trial->token, record->token) ||
+            fault_set(trial->fault, FAULT_FORBIDDEN, "",
+                      "the token '%s' expires before the one that it would revoke",
+                      trial->token->name));
 }
 
 static bool drains_or_cordons(const Brood__NodeChange *change)
@@ -563,17 +694,20 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
     case BROOD__COMMAND__KIND_CHILD_REQUEST: {
         const Brood__ChildRequest *request = command->child_request;
         bool deploys = request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE || request->rebind;
-        return may_touch(trial, deploys ? DEPLOY : OPERATE, request->name);
+        return deploys
+                   ? may_alter(trial, request->name)
+                   : access_name(trial->state, trial->token, OPERATE, request->name, trial->fault);
     }
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
         return may_change_supervisor(trial, command->put_supervisor->spec->name);
     case BROOD__COMMAND__KIND_DELETE_SUPERVISOR:
-        return may_change_supervisor(trial, command->delete_supervisor->name);
+        return may_remove_supervisor(trial, command->delete_supervisor->name);
     case BROOD__COMMAND__KIND_PUT_MEMBER:
-        return may_touch(trial, DEPLOY, command->put_member->name) &&
+        return may_alter(trial, command->put_member->name) &&
                (command->put_member->leave || may_enter(trial, command->put_member->group));
     case BROOD__COMMAND__KIND_PUT_NAME: return may_register(trial, command->put_name->name);
-    case BROOD__COMMAND__KIND_DELETE_NAME: return may_register(trial, command->delete_name->name);
+    case BROOD__COMMAND__KIND_DELETE_NAME:
+        return access_registered(trial->token, DEPLOY, command->delete_name->name, trial->fault);
     case BROOD__COMMAND__KIND_NODE_CHANGE:
         return may_all(trial, drains_or_cordons(command->node_change) ? OPERATE : ADMIN);
     case BROOD__COMMAND__KIND_REBALANCE: return may_all(trial, OPERATE);
@@ -616,7 +750,8 @@ bool access_command(const struct state *state, const Brood__Command *command, st
                fault_set(fault, FAULT_FORBIDDEN, "",
                          "the token is good only for the agent of node '%s'", token->name);
     }
-    if (token_allows_all(token, ADMIN)) return true;
+    if (token_allows_all(token, ADMIN) && command->kind_case != BROOD__COMMAND__KIND_REVOKE_TOKEN)
+        return true;
     struct trial trial = {state, token, fault, NULL};
     bool allowed = user_may(&trial, command);
     g_clear_pointer(&trial.groups, g_hash_table_unref);

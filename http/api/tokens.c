@@ -26,7 +26,9 @@ bool tokens_interest(struct request *request, struct waiter_interest *interest)
 
 static bool may_see(const struct request *request, const struct token_record *record)
 {
-    return token_administers(request->caller.rules, record->token->rules, record->token->n_rules);
+    const Brood__Token *own = request->caller.rules;
+    return token_administers(own, record->token->rules, record->token->n_rules) &&
+           token_outlasts(own, record->token);
 }
 
 void tokens_list(struct request *request)

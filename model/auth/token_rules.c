@@ -227,6 +227,13 @@ bool token_administers(const Brood__Token *token, Brood__Rule *const *rules, siz
     return count > 0;
 }
 
+bool token_outlasts(const Brood__Token *token, const Brood__Token *other)
+{
+    if (token == NULL || !token->has_expires_at || other->kind == BROOD__TOKEN__KIND__NODE)
+        return true;
+    return other->has_expires_at && other->expires_at <= token->expires_at;
+}
+
 bool token_lacks(const Brood__Token *token, Brood__Rule__Right right, const char *what,
                  const char *name, struct fault *fault)
 {

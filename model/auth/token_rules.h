@@ -45,6 +45,10 @@ bool token_allows_user(const Brood__Token *token, const struct subject *subject,
  * own. Without rules it is a node's or a join token, which needs admin for all. */
 bool token_administers(const Brood__Token *token, Brood__Rule *const *rules, size_t count);
 
+/* May it see and revoke `other`, as far as their lifetimes go? It must not expire earlier, unless
+ * `other` is a node's token: those never expire, and belong to the administration of nodes. */
+bool token_outlasts(const Brood__Token *token, const Brood__Token *other);
+
 /* Sets the fault `forbidden`: "… needs 'deploy' for WHAT 'NAME'". `name` may be NULL. Returns
  * false. */
 bool token_lacks(const Brood__Token *token, Brood__Rule__Right right, const char *what,

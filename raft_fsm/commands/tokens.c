@@ -4,6 +4,7 @@
 #include "model/limits.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/deployments/rollout.h"
 #include <string.h>
 
 static void note(struct state *state, const Brood__Token *token, const char *type)
@@ -14,6 +15,7 @@ static void note(struct state *state, const Brood__Token *token, const char *typ
 static void remove_token(struct state *state, const struct token_record *record, const char *type)
 {
     note(state, record->token, type);
+    deployments_note_revocation(state, record->token->id);
     state_remove_token(state, record->token->id);
 }
 
@@ -65,9 +67,8 @@ static void set_expiry(const struct state *state, const Brood__TokenRequest *req
         MESSAGE_SET(token, expires_at, state->stamp_ms + (uint64_t)requested->ttl_ms);
     else if (requested->kind == BROOD__TOKEN__KIND__JOIN)
         MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_JOIN_DEFAULT_MS);
-    /* The admin of a scope cannot extend its own time. */
+    /* An admin cannot extend its own time. */
     if (maker == NULL || !maker->has_expires_at) return;
-    if (token_allows_all(maker, BROOD__RULE__RIGHT__ADMIN)) return;
     if (!token->has_expires_at || token->expires_at > maker->expires_at)
         MESSAGE_SET(token, expires_at, maker->expires_at);
 }

@@ -20,6 +20,13 @@ bool manifest_is_gradual(const Brood__ApplyManifest *command)
     return command->release->update != NULL;
 }
 
+bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older)
+{
+    return command->prune && older->gradual && older->change_count > 0 && older->head->release &&
+           g_strcmp0(older->head->owner, command->release->owner) == 0 &&
+           g_strcmp0(older->head->supervisor, command->supervisor) == 0;
+}
+
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault)
 {
@@ -49,6 +56,11 @@ void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace)
     if (pace != NULL && pace->has_stable_ms) MESSAGE_SET(update, stable_ms, pace->stable_ms);
 }
 
+void deployment_set_token(const struct state *state, struct deployment *deployment)
+{
+    string_set(&deployment->token, state->caller != NULL ? state->caller->token : NULL);
+}
+
 struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
                                     const Brood__UpdatePolicy *update, const Brood__Pace *pace)
 {
@@ -62,6 +74,7 @@ struct deployment *deployment_draft(const struct state *state, Brood__Deployment
     MESSAGE_SET(head, kind, kind);
     struct deployment *draft = deployment_new(head);
     deployment_set_pace(draft, pace);
+    deployment_set_token(state, draft);
     return draft;
 }
 
@@ -346,20 +359,15 @@ static bool covers(const struct state *state, const struct deployment *earlier,
 }
 
 struct rivals {
+    const Brood__ApplyManifest *command;
     const struct deployment *draft;
     GPtrArray *names; /* one of each */
 };
 
-/* A manifest that prunes says all that there should be. An older rollout of the same supervisor and
- * owner may be about to create more, although the two have no name in common. */
 static bool find_rival(const struct deployment *older, void *data)
 {
     const struct rivals *rivals = data;
-    const Brood__Deployment *head = rivals->draft->head;
-    if (older->gradual && older->change_count > 0 && older->head->release &&
-        g_strcmp0(older->head->owner, head->owner) == 0 &&
-        g_strcmp0(older->head->supervisor, head->supervisor) == 0 &&
-        older->digest != rivals->draft->digest)
+    if (manifest_prunes_rollout(rivals->command, older) && older->digest != rivals->draft->digest)
         g_ptr_array_add(rivals->names, g_strdup(older->changes[0].name));
     return true;
 }
@@ -371,7 +379,7 @@ void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *com
     add_changes(state, draft, command, result);
     g_autoptr(GPtrArray) rivals = g_ptr_array_new_with_free_func(g_free);
     if (command->prune)
-        state_each_active_deployment(state, find_rival, &(struct rivals){draft, rivals});
+        state_each_active_deployment(state, find_rival, &(struct rivals){command, draft, rivals});
     struct search search = {.digest = draft->digest};
     state_each_deployment(state, UINT64_MAX, find_digest, &search);
     /* Also the names that it leaves as they are: another release may be about to change them. */

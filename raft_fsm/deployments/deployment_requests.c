@@ -137,6 +137,7 @@ static void resume(struct state *state, struct deployment *deployment)
 {
     Brood__Deployment *head = deployment->head;
     bool returns = deployment_is_rollback(deployment);
+    deployment_set_token(state, deployment);
     rollout_restart_siblings(state, deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
@@ -152,6 +153,7 @@ void deployment_roll_back(struct state *state, struct deployment *deployment,
                           const Brood__Pace *pace, bool returns_already)
 {
     deployment_set_pace(deployment, pace);
+    deployment_set_token(state, deployment);
     deployment->changed = true;
     if (!returns_already) rollout_roll_back(state, deployment, REASON_ROLLBACK);
     else if (deployment->head->state == DEPLOYMENT(PAUSED)) resume(state, deployment);
@@ -186,6 +188,17 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
                              deployment->head->rolling_back ||
                                  result->deployment != command->deployment);
         break;
+    }
+}
+
+void deployments_note_revocation(struct state *state, const char *token)
+{
+    GTree *active = state->deployments->active;
+    for (GTreeNode *at = g_tree_node_first(active); at != NULL;) {
+        const struct deployment *deployment = g_tree_node_key(at);
+        if (g_strcmp0(deployment->token, token) == 0)
+            deployment = deployment_edit(state, deployment);
+        at = g_tree_upper_bound(active, deployment);
     }
 }
 

@@ -72,6 +72,7 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.order = deployment->order;
     message.n_order = deployment->order != NULL ? g_strv_length(deployment->order) : 0;
     message.supervisor_before = deployment->supervisor_before;
+    message.token = deployment->token;
     message.digest = deployment->digest;
     message.progress_index = deployment->progress_index;
     message.gradual = deployment->gradual;
@@ -155,6 +156,7 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
     if (message->n_order > 0) deployment->order = g_new0(char *, message->n_order + 1);
     for (size_t i = 0; i < message->n_order; i++)
         deployment->order[i] = g_strdup(message->order[i]);
+    deployment->token = g_strdup(message->token);
     deployment->digest = message->digest;
     deployment->progress_index = message->progress_index;
     deployment->gradual = message->gradual;

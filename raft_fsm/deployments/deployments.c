@@ -83,6 +83,7 @@ static struct deployment *deployment_copy(const struct deployment *old)
     if (old->supervisor_before != NULL)
         copy->supervisor_before = message_copy(&old->supervisor_before->base);
     copy->order = g_strdupv(old->order);
+    copy->token = g_strdup(old->token);
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
     copy->gradual = old->gradual;
@@ -106,6 +107,7 @@ void deployment_unref(struct deployment *deployment)
     g_free(deployment->steps);
     g_string_chunk_free(deployment->names);
     g_strfreev(deployment->order);
+    g_free(deployment->token);
     message_free(deployment->supervisor_before);
     message_free(deployment->head);
     g_free(deployment);

@@ -70,6 +70,7 @@ struct deployment {
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
     uint64_t digest; /* of its manifest */
+    char *token;     /* the id of the token that began it or last set it going; or NULL */
     uint64_t progress_index; /* from when its deadline counts */
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */

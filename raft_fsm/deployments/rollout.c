@@ -9,6 +9,7 @@
 #include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/services/services_internal.h"
+#include "raft_fsm/tokens.h"
 #include <string.h>
 
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
@@ -451,10 +452,29 @@ static void end_stranded(struct state *state, struct deployment *deployment)
     rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
 }
 
+/* Called before the deployment writes: returns false, and pauses it, if its token has ended.
+ * `failure` is the reason for a rollback, or NULL. The request that begins a deployment was
+ * admitted in time, even if it is applied a moment after the expiry. */
+static bool keeps_token(struct state *state, struct deployment *deployment, const char *failure)
+{
+    if (deployment->token == NULL || deployment->head->create_index == state->revision) return true;
+    const struct token_record *record = state_token(state, deployment->token);
+    if (record != NULL &&
+        (!record->token->has_expires_at || state->stamp_ms < record->token->expires_at))
+        return true;
+    g_autofree char *reason =
+        g_strdup_printf("%s%sits token %s has %s; resume it or roll it back with another token",
+                        failure != NULL ? failure : "", failure != NULL ? "; " : "",
+                        deployment->token, record != NULL ? "expired" : "been revoked");
+    deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+    return false;
+}
+
 /* Begins the steps that may, and decides what it means if none can. */
 static void pace(struct state *state, struct deployment *deployment)
 {
     const size_t *counts = deployment->by_state;
+    if (counts[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
     struct pacer pacer;
     pacer_open(&pacer, state, deployment);
     begin_steps(state, deployment, &pacer);
@@ -480,13 +500,15 @@ static void handle_failure(struct state *state, struct deployment *deployment, b
         last_failure(head, returns ? "the rollback has stopped, because " : "");
     bool has_no_way_back = returns || (head->kind == DEPLOYMENT_KIND(RESTART) &&
                                        head->update->on_failure != ON_FAILURE(PAUSE));
-    if (has_no_way_back || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps))
+    if (has_no_way_back || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
         rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
-    else if (head->update->on_failure == ON_FAILURE(ROLLBACK))
-        rollout_roll_back(state, deployment, reason);
-    else if (head->update->on_failure == ON_FAILURE(PAUSE))
+    } else if (head->update->on_failure == ON_FAILURE(ROLLBACK)) {
+        if (keeps_token(state, deployment, reason)) rollout_roll_back(state, deployment, reason);
+    } else if (head->update->on_failure == ON_FAILURE(PAUSE)) {
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
-    else pace(state, deployment);
+    } else {
+        pace(state, deployment);
+    }
 }
 
 /* Judging may touch more steps. Those before the present one are left for the next call. */

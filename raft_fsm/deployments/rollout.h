@@ -14,6 +14,9 @@
 /* ---- deploy.c: how a deployment begins */
 /* Does it replace children a few at a time, instead of all at once? */
 bool manifest_is_gradual(const Brood__ApplyManifest *command);
+/* A manifest that prunes says all that there should be. Does it supersede this active deployment,
+ * which may be about to create more, even if the two have no name in common? */
+bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
 /* Is there room for one more gradual deployment? One that supersedes `replaced` (or NULL) has. */
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault);
@@ -27,6 +30,8 @@ Brood__UpdatePolicy plain_update_policy(void);
 struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
                                     const Brood__UpdatePolicy *update, const Brood__Pace *pace);
 void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace);
+/* From now on it acts for the token of the command under way, or for none. */
+void deployment_set_token(const struct state *state, struct deployment *deployment);
 /* Sets in a change of a draft what a rollback returns to: the last generation that ran well, or the
  * newest one if none did. */
 void change_set_fallback(const struct state *state, struct change *change);
@@ -74,6 +79,8 @@ void deployment_roll_back(struct state *state, struct deployment *deployment,
                           const Brood__Pace *pace, bool returns_already);
 /* After a recovery: what the older copy was rolling out may have been taken back since. */
 void deployments_pause_all(struct state *state);
+/* Has the active deployments of this token advanced after the command, which pauses them. */
+void deployments_note_revocation(struct state *state, const char *token);
 
 /* ---- rollout.c: the steps */
 /* After each command: takes each deployment that it has touched as far as it can go. */

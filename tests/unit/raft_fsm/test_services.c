@@ -546,6 +546,57 @@ START_TEST(a_token_needs_the_rights_for_the_revision_that_it_returns_to)
 }
 END_TEST
 
+#define SHOP_AS_ROOT "{'right':'deploy','scope':'supervisor:shop','users':['root']}"
+
+static void expect_reason(const char *words)
+{
+    const char *reason = state_deployment(state, current)->head->reason;
+    ck_assert_msg(strstr(reason, words) != NULL, "%s", reason);
+}
+
+START_TEST(a_rollout_pauses_when_its_token_is_revoked_and_another_resumes_it)
+{
+    g_autofree char *ci = token_with(SHOP_AS_ROOT);
+    DO(by_token(ci, web_with(2, "'count':3")));
+    DO(revoke_token(ci));
+    pass("web-0");
+    EXPECT("paused: 2/done 1/waiting 1/waiting");
+    expect_reason("has been revoked");
+
+    g_autofree char *next = token_with(SHOP_AS_ROOT);
+    DO(by_token(next, deployment_request(current, REQUEST(RESUME))));
+    EXPECT("running: 2/done 2/starting 1/waiting");
+    DO(revoke_token(next));
+    EXPECT("paused: 2/done 2/starting 1/waiting");
+    deploy(deployment_request(current, REQUEST(RESUME)));
+}
+END_TEST
+
+START_TEST(a_rollout_pauses_before_its_first_write_after_its_token_has_expired)
+{
+    DO(create_token("{'name':'ci','ttl_ms':60000,'rules':[" SHOP_AS_ROOT "]}"));
+    g_autofree char *ci = g_strdup(state_token_after(state, NULL)->token->id);
+    DO(by_token(ci, web_with(2, "'count':3")));
+    bring_up("web-0");
+    DO(at(MUCH_LATER_MS, deployment_timeout(current, state_revision(state), 0)));
+    EXPECT("paused: 2/done 1/waiting 1/waiting");
+    expect_reason("has expired");
+}
+END_TEST
+
+/* After its last write it is only watched, but a failure would make it write again. */
+START_TEST(a_rollout_without_its_token_may_succeed_but_does_not_roll_back)
+{
+    g_autofree char *ci = token_with(SHOP_AS_ROOT);
+    DO(by_token(ci, release(2, "'on_failure':'rollback','max_failures':1")));
+    pass("web-0"), pass("web-1"), bring_up("web-2");
+    DO(revoke_token(ci));
+    if (_i == 0) pass("web-2");
+    else crash("web-2");
+    EXPECT(_i == 0 ? "succeeded: 2/done 2/done 2/done" : "paused: 2/done 2/done 2/failed");
+}
+END_TEST
+
 START_TEST(a_policy_whose_defaults_are_written_out_is_no_change)
 {
     deploy(web_with(1, "'count':2"));
@@ -795,6 +846,10 @@ Suite *suite_services(void)
     tcase_add_loop_test(tests, a_rollback_covers_the_replicas_that_were_added_since, 0, 2);
     tcase_add_test(tests, a_second_rollback_does_not_return_to_what_the_first_took_back);
     tcase_add_loop_test(tests, a_rollback_keeps_the_secrets_that_were_changed_since, 0, 2);
+    tcase_add_test(tests, a_rollout_pauses_when_its_token_is_revoked_and_another_resumes_it);
+    tcase_add_test(tests, a_rollout_pauses_before_its_first_write_after_its_token_has_expired);
+    tcase_add_loop_test(tests, a_rollout_without_its_token_may_succeed_but_does_not_roll_back, 0,
+                        2);
     tcase_add_test(tests, a_policy_whose_defaults_are_written_out_is_no_change);
     tcase_add_test(tests, a_secret_that_breaks_the_first_replica_is_taken_back);
     tcase_add_test(tests, a_rollout_goes_on_after_a_new_secret_or_count);

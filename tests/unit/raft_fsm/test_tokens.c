@@ -3,6 +3,7 @@
 #include "model/json/json.h"
 #include "model/limits.h"
 #include "raft_fsm/access.h"
+#include "raft_fsm/deployments/deployments.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -133,6 +134,102 @@ START_TEST(a_token_cannot_make_its_child_follow_one_outside_its_scope)
 }
 END_TEST
 
+#define DO(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
+#define FORBIDDEN(command) ck_assert_int_eq(apply_code(state, command), FAULT_FORBIDDEN)
+#define ENTRY(name, fields) "{'name':'" name "','user':'www','command':['x']" fields "}"
+#define MANIFEST(name, fields) apply_manifest("{'children':[" ENTRY(name, fields) "]}")
+
+/* What another supervisor has, and a name that DNS could confuse with it. */
+static const struct {
+    const char *child, *group, *wanted;
+} clashes[] = {
+    {"ledger", "sys-pay", "sys-pay"},      {"ledger", "sys-pay", "sys-pay.group"},
+    {"ledger", "sys-pay.name", "sys-pay"}, {"sys-pay", "other", "sys-pay"},
+    {"sys-pay", "other", "sys-pay.name"},  {"sys-pay.name", "other", "sys-pay"},
+    {"sys-pay.group", "other", "sys-pay"},
+};
+
+START_TEST(a_token_cannot_take_a_dns_name_from_another_scope)
+{
+    g_autofree char *shop = made(create_token("{'name':'shop','rules':[{'right':'deploy','scope':'"
+                                              "supervisor:default','users':['www']}]}"));
+    const char *wanted = clashes[_i].wanted;
+    g_autofree char *foreign =
+        g_strdup_printf("'supervisor':'bank','groups':['%s']", clashes[_i].group);
+    DO(put_supervisor("bank", -1));
+    DO(put_with(clashes[_i].child, foreign));
+    DO(by_token(shop, put_with("web", "'user':'www'")));
+
+    FORBIDDEN(by_token(shop, put_with(wanted, "'user':'www'")));
+    FORBIDDEN(
+        by_token(shop, apply_manifest("{'children':[" ENTRY("%s", ",'count':1") "]}", wanted)));
+    FORBIDDEN(by_token(shop, put_member(wanted, "web", false)));
+    /* This token's prefix covers the foreign children, but not the groups of "ledger". */
+    if (strcmp(clashes[_i].child, "ledger") == 0)
+        FORBIDDEN(by_token(ci, put_name(wanted, "10.0.0.1", 60000)));
+    DO(by_token(shop, put_with("sys-pay.other", WWW "'groups':['sys-pay.other']")));
+}
+END_TEST
+
+START_TEST(a_replica_cannot_take_the_dns_name_of_a_foreign_group)
+{
+    DO(register_node("n1", "a", "b"));
+    DO(put_supervisor("bank", -1));
+    DO(put_with("ledger", "'supervisor':'bank','groups':['pay-1','log-n1','db.next']"));
+    FORBIDDEN(by_token(ci, MANIFEST("pay", ",'count':2")));
+    DO(by_token(ci, MANIFEST("pay", ",'count':1")));
+    FORBIDDEN(by_token(ci, service_request("{'name':'pay','kind':'scale','count':2}")));
+    FORBIDDEN(by_token(ci, MANIFEST("log", ",'count':'per_node'")));
+    FORBIDDEN(by_token(ci, MANIFEST("db", ",'start_first':true")));
+    DO(by_token(ci, MANIFEST("db", "")));
+}
+END_TEST
+
+START_TEST(a_manifest_that_prunes_cannot_supersede_a_foreign_rollout)
+{
+    DO(put_supervisor("bank", -1));
+    DO(apply_manifest(
+        "{'owner':'git','update':{},'children':[" ENTRY("ledger", ",'supervisor':'bank'") "]}"));
+    uint64_t foreign = state_revision(state);
+    FORBIDDEN(by_token(ci, apply_manifest("{'owner':'git','prune':true,'keep_supervisors':['*'],"
+                                          "'children':[" ENTRY("web", "") "]}")));
+    DO(by_token(ci, apply_manifest("{'owner':'git','children':[" ENTRY("web", "") "]}")));
+    ck_assert(deployment_is_active(state_deployment(state, foreign)));
+}
+END_TEST
+
+START_TEST(a_token_cannot_remove_or_regroup_a_child_of_another_user)
+{
+    g_autofree char *all = made(
+        create_token("{'name':'all','rules':[{'right':'deploy','scope':'all','users':['www']}]}"));
+    DO(apply_manifest("{'supervisor':'shop','children':[{'name':'root','command':['x']}]}"));
+    FORBIDDEN(by_token(all, child_request("root", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL)));
+    FORBIDDEN(by_token(all, put_member("front", "root", false)));
+    FORBIDDEN(by_token(all, delete_supervisor("shop")));
+    FORBIDDEN(by_token(all, apply_manifest("{'supervisor':'shop','prune':true,'children':[" ENTRY(
+                                "web", "") "]}")));
+    DO(by_token(all, child_request("root", BROOD__CHILD_REQUEST__KIND__STOP, NULL)));
+}
+END_TEST
+
+START_TEST(an_admin_with_an_expiry_reaches_no_token_that_outlives_it)
+{
+    g_autofree char *brief =
+        made(create_token("{'name':'a','ttl_ms':60000,'rules':[{'right':'admin','scope':'all'}]}"));
+    static const char *const requests[] = {"{'name':'b','rules':[{'right':'admin','scope':'all'}]}",
+                                           "{'name':'n1','kind':'join'}"};
+    for (size_t i = 0; i < G_N_ELEMENTS(requests); i++) {
+        g_autofree char *id = made(by_token(brief, create_token(requests[i])));
+        ck_assert_uint_eq(state_token(state, id)->token->expires_at,
+                          state_token(state, brief)->token->expires_at);
+        DO(by_token(brief, revoke_token(id)));
+    }
+    FORBIDDEN(by_token(brief, revoke_token(ci)));
+    g_free(made(create_token("{'name':'n2','kind':'node'}")));
+    DO(by_token(brief, revoke_token("node-n2")));
+}
+END_TEST
+
 START_TEST(of_two_who_hold_one_join_token_one_joins)
 {
     g_autofree char *join = made(create_token("{'name':'n1','kind':'join'}"));
@@ -226,6 +323,12 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, no_field_of_a_spec_is_added_without_a_look_at_its_privileges);
     tcase_add_test(tests, what_was_allowed_when_proposed_is_judged_again_when_applied);
     tcase_add_test(tests, a_token_cannot_make_its_child_follow_one_outside_its_scope);
+    tcase_add_loop_test(tests, a_token_cannot_take_a_dns_name_from_another_scope, 0,
+                        G_N_ELEMENTS(clashes));
+    tcase_add_test(tests, a_replica_cannot_take_the_dns_name_of_a_foreign_group);
+    tcase_add_test(tests, a_manifest_that_prunes_cannot_supersede_a_foreign_rollout);
+    tcase_add_test(tests, a_token_cannot_remove_or_regroup_a_child_of_another_user);
+    tcase_add_test(tests, an_admin_with_an_expiry_reaches_no_token_that_outlives_it);
     tcase_add_test(tests, of_two_who_hold_one_join_token_one_joins);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
     tcase_add_test(tests, a_full_table_gives_up_only_what_has_expired_and_still_revokes);
