@@ -18,7 +18,9 @@ struct evidence {
     const struct evaluation *evaluation;
     const char *node;
     unsigned children;
-    GString *names; /* of some of them; NULL: they are only counted */
+    const char *supervisor; /* of the first of them */
+    bool is_shared;         /* another one has another supervisor */
+    GString *names;         /* of some of them; NULL: they are only counted */
 };
 
 static void count_failure(const char *name, uint32_t points, uint64_t since_ms, void *data)
@@ -46,14 +48,28 @@ static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *da
     if (evidence->names != NULL && evidence->children < BAD_NODE_CHILDREN)
         g_string_append_printf(evidence->names, "%s'%s'", evidence->children > 0 ? ", " : "", name);
     evidence->children += 1;
+    if (evidence->supervisor == NULL) evidence->supervisor = child->spec->supervisor;
+    else if (strcmp(evidence->supervisor, child->spec->supervisor) != 0) evidence->is_shared = true;
 }
 
+static bool has_all_children(const struct state *state, const char *supervisor)
+{
+    struct supervisor_counts counts = state_supervisor_counts(state, supervisor);
+    size_t children = 0;
+    for (size_t i = 0; i < G_N_ELEMENTS(counts.by_state); i++)
+        children += counts.by_state[i];
+    return children == state_child_count(state);
+}
+
+/* One supervisor's children do not count, or one team could take a node from all others. */
 static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node,
                                GString *names)
 {
     struct evidence evidence = {.evaluation = evaluation, .node = node->name, .names = names};
     state_each_penalty(evaluation->state, node->name, evaluation->at_ms, weigh, &evidence);
-    return evidence.children;
+    if (evidence.children == 0) return 0;
+    bool counts = evidence.is_shared || has_all_children(evaluation->state, evidence.supervisor);
+    return counts ? evidence.children : 0;
 }
 
 static void evaluate(struct evaluation *evaluation, const struct node_record *node)

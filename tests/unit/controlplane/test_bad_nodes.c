@@ -48,6 +48,24 @@ START_TEST(a_node_where_three_fail_that_run_elsewhere_is_set_aside_and_taken_bac
 }
 END_TEST
 
+START_TEST(one_supervisor_does_not_set_a_node_aside_for_the_others)
+{
+    add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
+    fail_on("a", "n1"), fail_on("b", "n1"), fail_on("c", "n1");
+    run_on("a", "n2"), run_on("b", "n2"), run_on("c", "n2");
+    Brood__Command *put = put_child("ledger", "/bin/true");
+    put->put_child->spec->supervisor = g_strdup("bank");
+    ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put), FAULT_NONE);
+    ck_assert_uint_eq(judge(120000), 0);
+
+    run_on("ledger", "n1");
+    ck_assert_int_eq(apply_code(state, report_spent(state, "ledger")), FAULT_NONE);
+    run_on("ledger", "n3");
+    ck_assert_uint_eq(judge(120000), 1);
+}
+END_TEST
+
 START_TEST(children_that_fail_everywhere_are_no_fault_of_a_node)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
@@ -128,6 +146,7 @@ TCase *bad_node_tests(void)
     TCase *tests = tcase_create("bad nodes");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_node_where_three_fail_that_run_elsewhere_is_set_aside_and_taken_back);
+    tcase_add_test(tests, one_supervisor_does_not_set_a_node_aside_for_the_others);
     tcase_add_test(tests, children_that_fail_everywhere_are_no_fault_of_a_node);
     tcase_add_test(tests, what_fails_on_most_nodes_is_no_fault_of_theirs);
     tcase_add_test(tests, a_child_that_failed_on_several_nodes_speaks_against_itself);
