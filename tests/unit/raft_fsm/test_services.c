@@ -836,6 +836,15 @@ START_TEST(a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget)
 }
 END_TEST
 
+static void add_token_tests(TCase *tests)
+{
+    tcase_add_test(tests, a_rollout_pauses_when_its_token_is_revoked_and_another_resumes_it);
+    tcase_add_test(tests, a_rollout_pauses_before_its_first_write_after_its_token_has_expired);
+    tcase_add_loop_test(tests, a_rollout_without_its_token_may_succeed_but_does_not_roll_back, 0,
+                        2);
+    tcase_add_test(tests, a_token_needs_the_rights_for_the_revision_that_it_returns_to);
+}
+
 Suite *suite_services(void)
 {
     Suite *suite = suite_create("services");
@@ -846,10 +855,6 @@ Suite *suite_services(void)
     tcase_add_loop_test(tests, a_rollback_covers_the_replicas_that_were_added_since, 0, 2);
     tcase_add_test(tests, a_second_rollback_does_not_return_to_what_the_first_took_back);
     tcase_add_loop_test(tests, a_rollback_keeps_the_secrets_that_were_changed_since, 0, 2);
-    tcase_add_test(tests, a_rollout_pauses_when_its_token_is_revoked_and_another_resumes_it);
-    tcase_add_test(tests, a_rollout_pauses_before_its_first_write_after_its_token_has_expired);
-    tcase_add_loop_test(tests, a_rollout_without_its_token_may_succeed_but_does_not_roll_back, 0,
-                        2);
     tcase_add_test(tests, a_policy_whose_defaults_are_written_out_is_no_change);
     tcase_add_test(tests, a_secret_that_breaks_the_first_replica_is_taken_back);
     tcase_add_test(tests, a_rollout_goes_on_after_a_new_secret_or_count);
@@ -883,7 +888,6 @@ Suite *suite_services(void)
     tcase_add_loop_test(tests, a_name_that_is_being_removed_can_be_created_again, 0, 2);
     tcase_add_test(tests, a_plan_id_binds_the_content);
     tcase_add_test(tests, siblings_have_the_order_of_the_manifest_whenever_they_are_created);
-    tcase_add_test(tests, a_token_needs_the_rights_for_the_revision_that_it_returns_to);
     tcase_add_test(tests, a_long_run_is_recorded_while_per_node_replicas_are_removed);
     tcase_add_test(tests, a_child_that_replaces_a_service_does_not_share_its_good_run);
     tcase_add_test(tests,
@@ -907,6 +911,7 @@ Suite *suite_services(void)
                    a_per_node_service_keeps_a_canary_and_its_replicas_while_it_awaits_promotion);
     tcase_add_test(tests, stopping_a_service_during_its_first_rollout_does_not_remove_it);
     tcase_add_test(tests, a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget);
+    add_token_tests(tests);
     suite_add_tcase(suite, tests);
     return suite;
 }
