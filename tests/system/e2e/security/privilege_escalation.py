@@ -125,14 +125,15 @@ def no_user_inherits_the_data_directory_of_another(cluster):
             "command": ["/bin/sh", "-ec", f"cd $BROOD_DATA_DIR; {script}"],
             "restart": "temporary",
         }
-        cluster.put(spec, wait=None, headers=shop if user else None)
+        caller = shop if user else None
+        cluster.put(spec, wait=None, headers=caller)
         cluster.wait_state(name, "completed", "failed")
         child = cluster.child(name)
         expect(
             wanted in f"{child['state']} {child['reason']}",
             f"'{script}' as {user}: {child['state']}, {child['reason']}",
         )
-        cluster.api("DELETE", f"/v1/children/{name}?wait", status=204, headers=shop)
+        cluster.api("DELETE", f"/v1/children/{name}?wait", status=204, headers=caller)
 
     job("db", None, "echo confidential >rows")
     job("db", "nobody", "cat rows", "files of another user")
