@@ -21,10 +21,11 @@ struct api {
     uv_loop_t loop;
     struct client *client;
     struct tls_watch *tls;
-    char *token;
+    char *token_file; /* NULL: the token is not from a file */
     struct endpoints *endpoints;
     uv_timer_t timer;
     bool timer_fired;
+    bool has_written;    /* the cluster has accepted a change */
     bool by_default;     /* no server was specified */
     int64_t deadline_ms; /* of monotonic_ms; INT64_MAX: none */
 };
@@ -70,12 +71,23 @@ static bool open_tls(struct api *api, const char *authority, int *exit_code)
     return false;
 }
 
+static char *reread_token(void *api)
+{
+    return token_reread(((const struct api *)api)->token_file);
+}
+
 struct api *api_open(int *exit_code)
 {
-    g_autofree char *token = NULL;
-    if (token_find(&token)) return api_open_as(token, exit_code);
-    *exit_code = EXIT_DENIED;
-    return NULL;
+    g_autofree char *token = NULL, *file = NULL;
+    if (!token_find(&token, &file)) {
+        *exit_code = EXIT_DENIED;
+        return NULL;
+    }
+    struct api *api = api_open_as(token, exit_code);
+    if (api == NULL || file == NULL) return api;
+    api->token_file = g_steal_pointer(&file);
+    client_set_token_source(api->client, reread_token, api);
+    return api;
 }
 
 struct api *api_open_as(const char *token, int *exit_code)
@@ -112,7 +124,6 @@ struct api *api_open_as(const char *token, int *exit_code)
     }
     client_set_tls(api->client, api->tls);
     client_set_token(api->client, token);
-    api->token = g_strdup(token);
     uv_timer_init(&api->loop, &api->timer);
     api->timer.data = api;
     return api;
@@ -133,7 +144,7 @@ void api_close(struct api *api)
     uv_run(&api->loop, UV_RUN_DEFAULT);
     uv_loop_close(&api->loop);
     tls_watch_close(api->tls);
-    g_free(api->token);
+    g_free(api->token_file);
     endpoints_free(api->endpoints);
     g_free(api);
 }
@@ -435,6 +446,16 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
     }
 }
 
+/* A dry run changes nothing, and a pushed file only prepares the change. */
+static bool is_change(const struct api_request *request)
+{
+    const char *query = strchr(request->path, '?');
+    g_auto(GStrv) parameters = g_strsplit(query != NULL ? query + 1 : "", "&", -1);
+    return strcmp(request->method, "GET") != 0 && request->file == NULL &&
+           !g_strv_contains((const char *const *)parameters, "dry_run") &&
+           !g_strv_contains((const char *const *)parameters, "dry_run=true");
+}
+
 /* Prefers a live server's refusal to a later "cannot reach": it is more informative. */
 static void api_run(struct api *api, const struct api_request *request, struct attempt *attempt,
                     struct api_response *response)
@@ -449,6 +470,8 @@ static void api_run(struct api *api, const struct api_request *request, struct a
     } else {
         api_response_clear(&refusal);
     }
+    if (response->exit_code == EXIT_DONE && is_change(request)) api->has_written = true;
+    response->follows_write = api->has_written && attempt->reads;
 }
 
 bool api_send(struct api *api, const struct api_request *request, struct api_response *response)
@@ -525,6 +548,12 @@ int api_fail(const struct api_response *response)
 {
     g_assert(response->error != NULL);
     if (response->status >= 400) command_note_problem(response->json);
+    if (response->status == 401 && response->follows_write) {
+        return command_fail(EXIT_TIMED_OUT,
+                            "what was requested so far has been accepted, but its outcome cannot "
+                            "be followed: %s",
+                            response->error);
+    }
     return command_fail(response->exit_code, "%s", response->error);
 }
 

@@ -15,7 +15,8 @@
 #include <uv.h>
 
 struct api;
-/* For the servers of --server, BROOD_ADDR, or the default. NULL: an error was printed, and
+/* For the servers of --server, BROOD_ADDR, or the default. A token from a file follows changes of
+ * that file. NULL: an error was printed, and
  * `*exit_code` is set. */
 struct api *api_open(int *exit_code);
 /* The same with this token instead of the user's own. NULL: with none. */
@@ -38,8 +39,9 @@ struct api_response {
     enum exit_code exit_code; /* EXIT_DONE: a status below 400 */
     unsigned status;          /* 0: no response, or a foreign one that would be misread */
     bool foreign;             /* the response is not from a brood server */
-    bool begun;     /* api_stream: a successful response began, though it may have been cut */
-    uint64_t index; /* X-Brood-Index */
+    bool begun;         /* api_stream: a successful response began, though it may have been cut */
+    bool follows_write; /* to a read, after the cluster has accepted a change by this `api` */
+    uint64_t index;     /* X-Brood-Index */
     char *body;
     size_t size;
     cJSON *json;             /* of the body, where it is JSON; or NULL */
@@ -88,7 +90,8 @@ void api_learn_servers(struct api *api);
  * be NULL. Newly allocated. */
 char *api_problem_message(const struct api_response *response, const char *field);
 
-/* Prints the error of a response on stderr; returns its exit code. */
+/* Prints the error of a response on stderr; returns its exit code. If the token has ended after a
+ * change was accepted, it says so, and returns EXIT_TIMED_OUT: nothing was refused. */
 int api_fail(const struct api_response *response);
 
 /* Streams the body to `on_bytes`, for at most the request's `wait_ms` (0: no limit). Returns when

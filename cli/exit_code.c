@@ -37,7 +37,7 @@ const char *exit_code_meaning(enum exit_code code)
             "Conflict: a name is taken, a limit is reached, or another change came between",
         [EXIT_NOT_PLACED] = "A child fits on no node",
         [EXIT_ROLLOUT_FAILED] = "The rollout has failed, is paused or was aborted",
-        [EXIT_TIMED_OUT] = "Timed out; the operation may still complete",
+        [EXIT_TIMED_OUT] = "Timed out, or the token ended; the operation may still complete",
         [EXIT_NO_SERVER] = "No server was reached, or there is no leader",
         [EXIT_DENIED] = "Not allowed",
         [EXIT_ROLLED_BACK] = "The rollout was rolled back",

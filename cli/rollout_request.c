@@ -176,7 +176,7 @@ static int follow_id(struct api *api, const char *id, bool rollback)
     g_autofree char *path = api_path("/v1/deployments/", id, "");
     g_auto(api_response) response = {0};
     wait_for_change(api, path, 0, 0, &response);
-    if (response.exit_code != EXIT_DONE) return api_fail(&response);
+    if (response.exit_code != EXIT_DONE) return rollout_fail_to_read(id, &response);
     g_autoptr(cJSON) deployments = cJSON_CreateArray();
     cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     return follow(api, deployments, rollback, !wait_options.no_wait);

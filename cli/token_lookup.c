@@ -1,6 +1,7 @@
 #include "cli/token_lookup.h"
 
 #include "base/files/new_file.h"
+#include "base/files/small_file.h"
 #include "base/random.h"
 #include "cli/command.h"
 #include "model/auth/token_rules.h"
@@ -30,17 +31,33 @@ bool token_read_file(const char *path, bool required, char **secret)
     return false;
 }
 
-bool token_find(char **secret)
+static bool read_and_keep_path(const char *file, bool required, char **secret, char **path)
+{
+    if (!token_read_file(file, required, secret)) return false;
+    *path = g_strdup(file);
+    return true;
+}
+
+bool token_find(char **secret, char **path)
 {
     const char *text = g_getenv("BROOD_TOKEN"), *file = g_getenv("BROOD_TOKEN_FILE");
     if (global_options.token != NULL) return token_parse(global_options.token, "--token", secret);
     if (global_options.token_file != NULL)
-        return token_read_file(global_options.token_file, true, secret);
+        return read_and_keep_path(global_options.token_file, true, secret, path);
     if (text != NULL && *text != '\0') return token_parse(text, "BROOD_TOKEN", secret);
-    if (file != NULL && *file != '\0') return token_read_file(file, true, secret);
+    if (file != NULL && *file != '\0') return read_and_keep_path(file, true, secret, path);
     if (g_getenv("HOME") == NULL && g_getenv("XDG_CONFIG_HOME") == NULL) return true;
     g_autofree char *usual = g_build_filename(g_get_user_config_dir(), "brood", "token", NULL);
-    return token_read_file(usual, false, secret);
+    return read_and_keep_path(usual, false, secret, path);
+}
+
+char *token_reread(const char *path)
+{
+    /* A pipe has given all that it had, and opening it again could block. */
+    if (!g_file_test(path, G_FILE_TEST_IS_REGULAR)) return NULL;
+    g_autofree char *secret = small_file_read(path, NULL);
+    char hash[TOKEN_HASH_SIZE];
+    return secret != NULL && token_hash(secret, hash, NULL) ? g_steal_pointer(&secret) : NULL;
 }
 
 char *token_generate(const char *path)

@@ -6,8 +6,12 @@
 #include "cli/api.h"
 
 /* The first of --token, --token-file, BROOD_TOKEN, BROOD_TOKEN_FILE and ~/.config/brood/token; for
- * g_free. `*secret` stays NULL where there is none. */
-bool token_find(char **secret);
+ * g_free. `*secret` stays NULL where there is none. If the source is a file, `*path` is set to its
+ * name, for g_free. */
+bool token_find(char **secret, char **path);
+/* The token that the file has now, for g_free. NULL, without a message, if it has none: it may be
+ * in the middle of being replaced. */
+char *token_reread(const char *path);
 /* A file that is missing leaves `*secret` as it is, unless it is `required`. */
 bool token_read_file(const char *path, bool required, char **secret);
 /* Copies `text` without the space around it, if it can be a token. `source` is for the message. */

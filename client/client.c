@@ -44,6 +44,7 @@ struct client_call {
     bool found_dead;   /* the connection that libcurl chose: it starts over, with another */
     int opened_fds[2]; /* its newest sockets for IPv4 and IPv6, until one is used; -1: none */
     bool resume_wanted;
+    bool reauthorizes; /* its token was refused, and has been replaced: it starts over */
     bool too_large;
     char error[CURL_ERROR_SIZE];
 };
@@ -53,9 +54,11 @@ struct client {
     CURLM *multi;
     GHashTable *fd_of_ends, *ends_of_fd; /* open TLS connections: see connection_is_dead */
     struct tls_watch *tls;
-    char *authorization; /* the whole header; NULL: none */
-    uv_timer_t timer;    /* libcurl's own */
-    uv_idle_t soon;      /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
+    char *authorization;               /* the whole header; NULL: none */
+    client_token_source *token_source; /* may be NULL */
+    void *token_data;
+    uv_timer_t timer; /* libcurl's own */
+    uv_idle_t soon;   /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
     GQueue calls;
     GQueue work;      /* calls that client_settle must process */
     GPtrArray *spare; /* CURL handles */
@@ -85,6 +88,39 @@ static void call_add_work(struct client_call *call)
     if (client->inside == 0 && !client->closing) uv_idle_start(&client->soon, on_soon);
 }
 
+/* ---------------------------------------------------------------- tokens that change */
+
+static void client_refresh_token(struct client *client)
+{
+    if (client->token_source == NULL) return;
+    g_autofree char *token = client->token_source(client->token_data);
+    if (token != NULL) client_set_token(client, token);
+}
+
+/* Whether the source has another token than the one that the call was sent with. */
+static bool call_has_old_token(struct client_call *call)
+{
+    struct client *client = call->client;
+    client_refresh_token(client);
+    if (client->token_source == NULL || client->authorization == NULL) return false;
+    for (const struct curl_slist *header = call->headers; header != NULL; header = header->next)
+        if (strcmp(header->data, client->authorization) == 0) return false;
+    return true;
+}
+
+/* Only while libcurl does not have the call. */
+static void call_replace_token(struct client_call *call)
+{
+    struct curl_slist *list = curl_slist_append(NULL, call->client->authorization);
+    for (const struct curl_slist *header = call->headers; header != NULL; header = header->next)
+        if (!g_str_has_prefix(header->data, "Authorization:"))
+            list = curl_slist_append(list, header->data);
+    g_assert(list != NULL);
+    curl_easy_setopt(call->easy, CURLOPT_HTTPHEADER, list);
+    curl_slist_free_all(call->headers);
+    call->headers = list;
+}
+
 /* ---------------------------------------------------------------- ends of calls */
 
 static void call_finish(struct client_call *call, enum client_outcome outcome, const char *error)
@@ -105,9 +141,10 @@ static void call_finish(struct client_call *call, enum client_outcome outcome, c
 
 static void call_finish_with(struct client_call *call, CURLcode code)
 {
-    if (call->found_dead) {
-        call->found_dead = false;
+    if (call->found_dead || call->reauthorizes) {
         curl_multi_remove_handle(call->client->multi, call->easy);
+        if (call->reauthorizes) call_replace_token(call);
+        call->found_dead = call->reauthorizes = false;
         call->state = CALL_QUEUED;
         call_add_work(call);
         return;
@@ -187,6 +224,8 @@ static size_t on_header_line(char *bytes, size_t one, size_t count, void *data)
     if (g_str_has_prefix(line, "HTTP/")) {
         const char *space = strchr(line, ' ');
         unsigned long status = space == NULL ? 0 : strtoul(space + 1, NULL, 10);
+        call->reauthorizes = status == 401 && call->repeatable && call_has_old_token(call);
+        if (call->reauthorizes) return 0; /* aborts the transfer before the caller sees any of it */
         call->status = status < 200 ? 0 : (unsigned)status; /* 1xx: more follows */
         return size;
     }
@@ -458,6 +497,12 @@ void client_set_token(struct client *client, const char *token)
         token != NULL ? g_strconcat("Authorization: Bearer ", token, NULL) : NULL;
 }
 
+void client_set_token_source(struct client *client, client_token_source *source, void *data)
+{
+    client->token_source = source;
+    client->token_data = data;
+}
+
 const char *client_scheme(const struct client *client)
 {
     return tls_scheme(client->tls);
@@ -576,6 +621,7 @@ struct client_call *client_send(struct client *client, const struct client_reque
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, call);
     call->credentials = tls_watch_current(client->tls);
     curl_tls_set(easy, call->credentials, request->pinned_key);
+    client_refresh_token(client);
     call_set_headers(call, request);
     call_set_method(call, request);
     call_set_limits(call);

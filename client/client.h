@@ -25,6 +25,11 @@ void client_set_tls(struct client *client, struct tls_watch *watch);
 void client_keep_connections(struct client *client, unsigned count);
 /* Later requests carry this bearer token, which is copied; NULL: none, as at first. */
 void client_set_token(struct client *client, const char *token);
+/* Returns the current token, for g_free; NULL: the previous one stays. */
+typedef char *client_token_source(void *data);
+/* The source is asked before each request, and when a GET or HEAD gets 401. If it has another token
+ * by then, that request is repeated, with a new timeout, and its caller never sees the 401. */
+void client_set_token_source(struct client *client, client_token_source *source, void *data);
 /* "https" for a client with credentials, else "http". */
 const char *client_scheme(const struct client *client);
 

@@ -296,6 +296,21 @@ static int conclude(struct api *api, const char *id, const cJSON *deployment, in
     return command_fail((enum exit_code)exit_code, "%s\nNext: %s", head, next);
 }
 
+int rollout_fail_to_read(const char *id, const struct api_response *response)
+{
+    if (response->exit_code == EXIT_NO_SERVER) {
+        return command_fail(EXIT_NO_SERVER, "%s; the rollout may go on: brood deployments watch %s",
+                            response->error, id);
+    }
+    if (response->status != 401 || !response->follows_write) return api_fail(response);
+    return command_fail(EXIT_TIMED_OUT,
+                        "the change was accepted as %s, but cannot be watched any longer: %s\n"
+                        "An unfinished rollout pauses when its token expires or is revoked.\n"
+                        "Next, with a valid token: brood deployments %s; if it is paused, "
+                        "brood deployments resume %s",
+                        id, response->error, id, id);
+}
+
 int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,
                   cJSON **deployment)
 {
@@ -320,9 +335,7 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
     } while (exit_code == ROLLOUT_GOES_ON && monotonic_ms() < limit_ms);
     if (has_bar()) fputs("\r\033[K", stdout);
     if (response.exit_code == EXIT_DONE) return conclude(api, id, *deployment, exit_code);
-    if (response.exit_code != EXIT_NO_SERVER) return api_fail(&response);
-    return command_fail(EXIT_NO_SERVER, "%s; the rollout may go on: brood deployments watch %s",
-                        response.error, id);
+    return rollout_fail_to_read(id, &response);
 }
 
 int64_t rollout_deadline(int64_t timeout_ms)

@@ -38,4 +38,7 @@ int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool ret
 /* The deadline for rollout_await after `timeout_ms` from now; -1 is no timeout. */
 int64_t rollout_deadline(int64_t timeout_ms);
 
+/* Prints why the deployment could not be read, and what becomes of it. Returns the exit code. */
+int rollout_fail_to_read(const char *id, const struct api_response *response);
+
 #endif
