@@ -46,6 +46,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/spread.c controlplane/decide/spread.h \
 	controlplane/decide/terms_planner.c controlplane/decide/terms_planner.h \
+	controlplane/decide/token_review.c controlplane/decide/token_review.h \
 	controlplane/decide/tolerance.c controlplane/decide/tolerance.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/decide/witness_reports.c controlplane/decide/witness_reports.h \

@@ -1,7 +1,9 @@
 /* metrics.c — what the threads count, and /metrics in Prometheus' text form. */
 #include "http/metrics.h"
 
+#include "base/clock.h"
 #include "base/message.h"
+#include "controlplane/decide/token_review.h"
 #include "http/api/alarms.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
@@ -150,7 +152,8 @@ static void append_alarms(GString *out, struct request *request)
     uint64_t kills = state_kill_count(state);
     alarms_each(thread, state, count_alarm, &(struct alarm_counts){alarms, only_server});
     message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
-    warnings_each(thread, state, tolerance, count_alarm, &(struct alarm_counts){warnings, 0});
+    warnings_each(thread, state, request->caller.rules, tolerance, count_alarm,
+                  &(struct alarm_counts){warnings, 0});
     request_read_unlock(request);
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
                  request->shown_index);
@@ -197,6 +200,24 @@ static void append_counts(GString *out, struct request *request)
         out, "brood_nodes_set_aside", "gauge",
         "Nodes set aside: lost repeatedly, their agent hangs, or children fail only there.",
         tally.aside);
+}
+
+/* Without labels, because a token that may read the metrics need not be allowed to list tokens. */
+static void append_tokens(GString *out, struct request *request)
+{
+    uint64_t now_ms = clock_wall_ms();
+    const struct state *state = request_read_lock(request);
+    g_autoptr(GPtrArray) expiring = tokens_expiring_soon(state, now_ms);
+    g_autoptr(GPtrArray) to_replace = tokens_to_replace(state, now_ms);
+    const Brood__Token *first = to_replace->len > 0 ? to_replace->pdata[0] : NULL;
+    uint64_t first_expiry_ms = first != NULL ? first->expires_at : 0;
+    request_read_unlock(request);
+    append_value(out, "brood_tokens_expiring", "gauge",
+                 "Long-lived tokens that expire soon, and have no successor.", expiring->len);
+    if (first_expiry_ms == 0) return;
+    append_value(out, "brood_token_expiry_timestamp_seconds", "gauge",
+                 "When the first long-lived token without a successor expires.",
+                 first_expiry_ms / 1000);
 }
 
 /* No subject needs escaping: each is a valid name or a number. */
@@ -580,6 +601,7 @@ void metrics_get(struct request *request)
         append_deployments(out, request);
         append_services(out, request);
         append_schedules(out, request);
+        append_tokens(out, request);
         if (with_children) append_children(out, request);
         append_servers(out, request);
     }

@@ -16,6 +16,7 @@ struct era {
     uint64_t index;           /* its first revision; 0 in the first era */
     uint64_t copied_revision; /* the last revision that the copy holds */
     bool settling;
+    bool tokens_confirmed; /* an admin has reviewed the tokens of the copy */
 };
 struct era state_era(const struct state *state);
 

@@ -20,6 +20,11 @@ void token_unref(struct token_record *record)
     g_free(record);
 }
 
+uint64_t token_revision(const Brood__Token *token)
+{
+    return g_str_has_prefix(token->id, "t-") ? g_ascii_strtoull(token->id + 2, NULL, 10) : 0;
+}
+
 struct tokens *tokens_new(void)
 {
     struct tokens *tokens = g_new0(struct tokens, 1);

@@ -16,6 +16,8 @@ struct token_record {
 };
 struct token_record *token_ref(const struct token_record *record);
 void token_unref(struct token_record *record); /* accepts NULL */
+/* The revision that created a user or join token; 0 for that of a node. */
+uint64_t token_revision(const Brood__Token *token);
 
 /* Borrowed until the state changes; NULL: there is none. */
 const struct token_record *state_token(const struct state *state, const char *id);

@@ -11,6 +11,8 @@ const titles = {
   maintenance: 'Maintenance is on',
   long_lease: 'A failover waits for an earlier lease',
   two_servers: 'Only two servers',
+  tokens_expiring: 'Tokens expire soon',
+  tokens_unconfirmed: 'Tokens from before the recovery are valid',
   nodes_at_risk: 'An outage would stop children',
   foreign_agents: 'Agents of another cluster are refused',
   lease_option_ignored: 'A server’s --lease-ms is ignored',

@@ -86,7 +86,9 @@ static int recover(const struct raft_files *found)
            "one lease. Start the server %s.\n"
            "The others join with empty directories, new ids, and --join with its HTTP address.\n"
            "If too few of the witness nodes return, nothing is placed: 'brood status' names\n"
-           "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n",
+           "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n"
+           "Tokens and nodes whose revocation is not in this log are valid again: review\n"
+           "'brood token', revoke them, and run 'brood token confirm'.\n",
            moved ? "with its new addresses" : "as before");
     return EXIT_DONE;
 }

@@ -1,12 +1,14 @@
 /* snapshot save, inspect, restore: the cluster's state in a file, and a cluster of one from such a
  * file. */
 #include "base/address.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/files/new_file.h"
 #include "base/message.h"
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
+#include "controlplane/decide/token_review.h"
 #include "model/json/json.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 #include "server/config.h"
@@ -242,6 +244,18 @@ static bool restore_locked(const struct snapshot_file_contents *contents, GError
     return done;
 }
 
+static void print_valid_tokens(const struct state *state)
+{
+    g_autoptr(GPtrArray) tokens = tokens_valid(state, clock_wall_ms());
+    if (tokens->len == 0) return;
+    puts("These tokens are valid, even if they were revoked after the snapshot was saved:");
+    for (guint i = 0; i < tokens->len; i++) {
+        const Brood__Token *token = tokens->pdata[i];
+        printf("  %s (%s)\n", token->name, token->id);
+    }
+    puts("Repeat later revocations of tokens and nodes, then run 'brood token confirm'.");
+}
+
 /* The state is read once before anything is written: it may be of a later version than this. */
 static bool restore(GMappedFile *file, GError **error)
 {
@@ -251,9 +265,7 @@ static bool restore(GMappedFile *file, GError **error)
         return false;
     }
     struct state *state = snapshot_restore(contents.records, contents.size, error);
-    bool known = state != NULL;
-    state_free(state);
-    bool done = known && restore_locked(&contents, error);
+    bool done = state != NULL && restore_locked(&contents, error);
     if (done) {
         /* A server refuses to listen beyond loopback without certificates. */
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
@@ -267,7 +279,9 @@ static bool restore(GMappedFile *file, GError **error)
                "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n",
                options.id, contents.description->revision, contents.description->children,
                options.id, options.data_dir, options.http, options.raft, tls, options.http);
+        print_valid_tokens(state);
     }
+    state_free(state);
     brood__snapshot_description__free_unpacked(contents.description, NULL);
     return done;
 }

@@ -63,7 +63,7 @@ const struct command token_list_command = {
     .usage = "[OPTION...]",
     .description =
         "Lists the tokens that yours may manage. Their secrets cannot be shown again.\n\n"
-        "See also 'brood token create', 'join', 'revoke', 'self' and 'bootstrap'.",
+        "See also 'brood token create', 'join', 'revoke', 'confirm', 'self' and 'bootstrap'.",
     .run = run_token_list,
 };
 
@@ -364,6 +364,27 @@ const struct command token_revoke_command = {
                    "end. The tokens that it\nhas created stay.",
     .arguments = {1, 1},
     .run = run_token_revoke,
+};
+
+static int run_token_confirm(const struct invocation *call)
+{
+    g_auto(api_response) response = {0};
+    const struct api_request request = {
+        .method = "PATCH", .path = "/v1/cluster", .body = "{\"confirm_tokens\":true}"};
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    puts(global_options.output == OUTPUT_JSON ? response.body : "the tokens are confirmed");
+    return EXIT_DONE;
+}
+
+const struct command token_confirm_command = {
+    .name = "token confirm",
+    .summary = "Confirm the tokens of a recovered cluster",
+    .usage = "[OPTION...]",
+    .description =
+        "After a restore or a recovery, tokens and nodes that were revoked after the copy\n"
+        "was made are valid again. Revoke them again, then run this command to end the\n"
+        "warning. It changes no token.",
+    .run = run_token_confirm,
 };
 
 static const struct cli_option node_revoke_options[] = {

@@ -305,7 +305,7 @@ int rollout_fail_to_read(const char *id, const struct api_response *response)
     if (response->status != 401 || !response->follows_write) return api_fail(response);
     return command_fail(EXIT_TIMED_OUT,
                         "the change was accepted as %s, but cannot be watched any longer: %s\n"
-                        "An unfinished rollout pauses when its token expires or is revoked.\n"
+                        "Once its token has ended, a rollout pauses before its next step.\n"
                         "Next, with a valid token: brood deployments %s; if it is paused, "
                         "brood deployments resume %s",
                         id, response->error, id, id);

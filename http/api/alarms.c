@@ -1,6 +1,7 @@
 #include "http/api/alarms.h"
 #include "base/clock.h"
 #include "blobs/blob_upkeep.h"
+#include "controlplane/decide/token_review.h"
 #include "controlplane/decide/tolerance.h"
 #include "http/http_thread.h"
 #include "model/json/json.h"
@@ -359,8 +360,36 @@ static void of_recovered_window(const struct alarms *warnings, const struct stat
                 (state_lease_terms(state)->longest->maintenance_ms + 999) / 1000);
 }
 
+static void of_tokens(const struct alarms *warnings, const struct state *state,
+                      const Brood__Token *viewer)
+{
+    uint64_t now_ms = clock_wall_ms();
+    g_autoptr(GPtrArray) expiring = tokens_expiring_soon(state, now_ms);
+    g_autoptr(GPtrArray) unconfirmed = tokens_unconfirmed(state, now_ms);
+
+    if (expiring->len > 0) {
+        const Brood__Token *first = expiring->pdata[0];
+        g_autofree char *names = tokens_describe(expiring, viewer);
+        char at[25];
+        json_format_time(first->expires_at, at);
+        raise_alarm(warnings, "tokens_expiring",
+                    "tokens that expire soon, the first at %.19sZ: %s. Create a successor with the "
+                    "same name, or revoke a token that is no longer needed",
+                    at, names);
+    }
+    if (unconfirmed->len > 0) {
+        g_autofree char *names = tokens_describe(unconfirmed, viewer);
+        raise_alarm(warnings, "tokens_unconfirmed",
+                    "tokens from before the recovery, which are valid even if they were revoked "
+                    "after the copy was made: %s. Review 'brood token', repeat the revocations of "
+                    "tokens and nodes, and run 'brood token confirm'",
+                    names);
+    }
+}
+
 void warnings_each(struct http_thread *thread, const struct state *state,
-                   const Brood__Tolerance *tolerance, alarm_function *each, void *data)
+                   const Brood__Token *viewer, const Brood__Tolerance *tolerance,
+                   alarm_function *each, void *data)
 {
     const struct alarms warnings = {
         .thread = thread, .each = each, .data = data, .are_warnings = true};
@@ -387,6 +416,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
         g_autofree char *risk = tolerance_describe_risk(tolerance);
         raise_alarm(&warnings, "nodes_at_risk", "%s", risk);
     }
+    of_tokens(&warnings, state, viewer);
     of_foreign_agents(&warnings, false); /* a stranger must not be able to raise an alarm */
     g_autofree char *ignored = controlplane_describe_ignored_lease(thread->plane, state);
     if (ignored != NULL) raise_alarm(&warnings, "lease_option_ignored", "%s", ignored);

@@ -97,7 +97,7 @@ void cluster_get(struct request *request)
     cluster->alarms = (Brood__Alarm **)g_ptr_array_steal(alarms, &cluster->n_alarms);
     cluster_leases_describe(cluster, thread, state);
     g_autoptr(GPtrArray) warnings = g_ptr_array_new();
-    warnings_each(thread, state, cluster->tolerance, add_alarm, warnings);
+    warnings_each(thread, state, request->caller.rules, cluster->tolerance, add_alarm, warnings);
     cluster->warnings = (Brood__Alarm **)g_ptr_array_steal(warnings, &cluster->n_warnings);
     request_read_unlock(request);
     response_message(request, MHD_HTTP_OK, &cluster->base);

@@ -35,3 +35,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes would stop their children in an outage of the servers"
+
+      - alert: BroodTokensExpireSoon
+        expr: max without (instance) (brood_tokens_expiring) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tokens expire soon, and have no successor"
+          description: "`brood status` names them to an admin."

@@ -201,6 +201,11 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
         state->rebalance = command->rebalance;
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "rebalance", -1, -1, NULL);
     }
+    if (command->confirm_tokens && state->era.number > 1 && !state->era.tokens_confirmed) {
+        state->era.tokens_confirmed = true;
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "confirm_tokens", -1, -1,
+                        NULL);
+    }
     for (size_t i = 0; i < command->n_servers; i++)
         state_put_server(state, command->servers[i], NULL);
     state->cluster_index = state->revision;

@@ -55,6 +55,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     state->era.number += 1;
     state->era.index = result->revision = state->revision;
     state->era.settling = true;
+    state->era.tokens_confirmed = false;
     state->forgotten_revision = state->revision; /* keys that were used since are not known */
     g_tree_remove_all(state->strays);
     lease_terms_forget_deaths(state);

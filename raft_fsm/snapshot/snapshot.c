@@ -129,6 +129,7 @@ static void keep_era(struct snapshot *snapshot, const struct state *state)
     MESSAGE_SET(era, index, state->era.index);
     MESSAGE_SET(era, copied_revision, state->era.copied_revision);
     MESSAGE_SET(era, settling, state->era.settling);
+    MESSAGE_SET(era, tokens_confirmed, state->era.tokens_confirmed);
     g_tree_foreach(state->strays, keep_stray, snapshot->strays);
     era->strays = (Brood__Stray **)snapshot->strays->pdata;
     era->n_strays = snapshot->strays->len;

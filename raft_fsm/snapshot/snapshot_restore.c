@@ -18,7 +18,8 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
     state->era = (struct era){.number = message->number,
                               .index = message->index,
                               .copied_revision = message->copied_revision,
-                              .settling = message->settling};
+                              .settling = message->settling,
+                              .tokens_confirmed = message->tokens_confirmed};
     for (size_t i = 0; i < message->n_strays; i++) {
         const Brood__Stray *stray = message->strays[i];
         if (stray->name == NULL || stray->node == NULL) continue;

@@ -9,6 +9,7 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_problems.c \
 	tests/unit/controlplane/test_replicas.c \
 	tests/unit/controlplane/test_schedules.c \
+	tests/unit/controlplane/test_token_review.c \
 	tests/unit/controlplane/test_reconciler.c tests/unit/controlplane/test_scheduler.c \
 	tests/unit/controlplane/test_terms_planner.c tests/lib/terms.c tests/lib/terms.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
