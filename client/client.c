@@ -43,6 +43,7 @@ struct client_call {
     bool https;
     bool found_dead;   /* the connection that libcurl chose: it starts over, with another */
     int opened_fds[2]; /* its newest sockets for IPv4 and IPv6, until one is used; -1: none */
+    bool keeps_chain;  /* it is repeated to get the dates of a certificate that was refused */
     bool resume_wanted;
     bool reauthorizes; /* its token was refused, and has been replaced: it starts over */
     bool too_large;
@@ -141,10 +142,15 @@ static void call_finish(struct client_call *call, enum client_outcome outcome, c
 
 static void call_finish_with(struct client_call *call, CURLcode code)
 {
-    if (call->found_dead || call->reauthorizes) {
+    bool is_unverified = code == CURLE_PEER_FAILED_VERIFICATION;
+    bool needs_chain =
+        is_unverified && !call->sent && !call->keeps_chain && curl_tls_failed_by_time(call->easy);
+    if (call->found_dead || call->reauthorizes || needs_chain) {
         curl_multi_remove_handle(call->client->multi, call->easy);
         if (call->reauthorizes) call_replace_token(call);
         call->found_dead = call->reauthorizes = false;
+        call->keeps_chain |= needs_chain;
+        curl_easy_setopt(call->easy, CURLOPT_CERTINFO, (long)call->keeps_chain);
         call->state = CALL_QUEUED;
         call_add_work(call);
         return;
@@ -154,9 +160,11 @@ static void call_finish_with(struct client_call *call, CURLcode code)
         return;
     }
     const char *error = call->error[0] != '\0' ? call->error : curl_easy_strerror(code);
-    if (code == CURLE_PEER_FAILED_VERIFICATION) { /* libcurl would name the copies in memory */
-        error = "its certificate is not of the trusted authority (--cacert, --tls-ca), not for "
-                "this address, or not valid by this machine's clock";
+    g_autofree char *cause = NULL;
+    if (is_unverified) {
+        cause = curl_tls_describe_failure(call->easy, call->credentials, call->request.is_external,
+                                          error);
+        error = cause;
     }
     if (call->too_large) error = "the answer is larger than allowed";
     if (code == CURLE_ABORTED_BY_CALLBACK) error = "the connection broke before an answer came";

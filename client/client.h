@@ -57,8 +57,9 @@ struct client_file {
 
 struct client_request {
     const char *method;
-    const char *url;            /* http[s]://host:port/path?query */
-    const char *pinned_key;     /* SHA-256 in base64: who has this key is the host; may be NULL */
+    const char *url;        /* http[s]://host:port/path?query */
+    const char *pinned_key; /* SHA-256 in base64: who has this key is the host; may be NULL */
+    bool is_external;       /* the host is no part of the cluster: errors do not suggest --cacert */
     const char *const *headers; /* "Name: value", NULL at the end; may be NULL */
     const char *body;           /* copied; NULL: none */
     size_t body_size;

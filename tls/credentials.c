@@ -8,9 +8,11 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define PATH_SPELLINGS 1000
+#define HANDSHAKE_ROUNDS_MAX 16 /* two are usual */
 
 /* ---- files */
 
@@ -83,6 +85,71 @@ static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *f
                      host);
 }
 
+/* Runs both ends of a handshake in turn. Returns a GnuTLS code. */
+static int run_handshake(const struct tls_credentials *credentials, const int sockets[2])
+{
+    gnutls_session_t ends[2] = {NULL, NULL};
+    int code = 0;
+    for (int i = 0; i < 2 && code == 0; i++) {
+        code = gnutls_init(&ends[i], GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS |
+                                         (i == 0 ? GNUTLS_CLIENT : GNUTLS_SERVER));
+        if (code == 0) code = gnutls_priority_set(ends[i], credentials->priority);
+        if (code == 0)
+            code = gnutls_credentials_set(ends[i], GNUTLS_CRD_CERTIFICATE, credentials->loaded);
+        if (code != 0) break;
+        gnutls_transport_set_int(ends[i], sockets[i]);
+        gnutls_handshake_set_timeout(ends[i], 0);
+    }
+    /* The client finishes first, and by then it has verified the server's signature. */
+    if (code == 0) code = gnutls_handshake(ends[0]);
+    for (int i = 0; i < HANDSHAKE_ROUNDS_MAX && code == GNUTLS_E_AGAIN; i++) {
+        code = gnutls_handshake(ends[1]);
+        if (code == 0 || code == GNUTLS_E_AGAIN) code = gnutls_handshake(ends[0]);
+    }
+    g_clear_pointer(&ends[0], gnutls_deinit);
+    g_clear_pointer(&ends[1], gnutls_deinit);
+    return code;
+}
+
+/* A chain can be valid although TLS cannot use its key, so this tries a handshake. */
+static bool check_handshake(const struct tls_credentials *credentials,
+                            gnutls_x509_crt_t certificate, GError **error)
+{
+    unsigned usage = 0;
+    int sockets[2];
+    if (gnutls_x509_crt_get_key_usage(certificate, &usage, NULL) >= 0 &&
+        (usage & GNUTLS_KEY_DIGITAL_SIGNATURE) == 0) {
+        return error_set(
+            error, ERROR_FAILED,
+            "has a certificate that may not sign: its keyUsage lacks digitalSignature");
+    }
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, sockets) != 0)
+        return error_set(error, ERROR_FAILED, "cannot test its certificate: %s", g_strerror(errno));
+    int code = run_handshake(credentials, sockets);
+    close(sockets[0]);
+    close(sockets[1]);
+    return code == 0 ||
+           error_set(error, ERROR_FAILED,
+                     "has a certificate with which a TLS handshake fails, perhaps for its type of "
+                     "key: %s",
+                     gnutls_strerror(code));
+}
+
+static bool fail_mismatch(const struct tls_files *files, gnutls_x509_privkey_t key,
+                          gnutls_x509_crt_t *chain, unsigned count, GError **error)
+{
+    for (unsigned i = 1; i < count; i++) {
+        if (!tls_certificate_has_key(chain[i], key)) continue;
+        return error_set(error, ERROR_FAILED,
+                         "the chain in '%s' is in the wrong order: the certificate for the key in "
+                         "'%s' is number %u, and must be the first",
+                         files->certificate, files->key, i + 1);
+    }
+    return error_set(error, ERROR_FAILED,
+                     "the key in '%s' does not belong to the certificate in '%s'", files->key,
+                     files->certificate);
+}
+
 static bool load_chain(struct tls_credentials *into, const struct tls_files *files,
                        gnutls_x509_crt_t *chain, unsigned count, GError **error)
 {
@@ -94,18 +161,16 @@ static bool load_chain(struct tls_credentials *into, const struct tls_files *fil
         code = gnutls_certificate_set_x509_key_mem(into->loaded, &into->certificate.pem,
                                                    &into->key.pem, GNUTLS_X509_FMT_PEM);
     }
-    if (code == GNUTLS_E_CERTIFICATE_KEY_MISMATCH) {
-        return error_set(error, ERROR_FAILED,
-                         "the key in '%s' does not belong to the certificate in '%s'", files->key,
-                         files->certificate);
-    }
+    if (code == GNUTLS_E_CERTIFICATE_KEY_MISMATCH)
+        return fail_mismatch(files, key, chain, count, error);
     if (code < 0) {
         return error_set(error, ERROR_FAILED, "'%s' holds no key that can be used: %s", files->key,
                          gnutls_strerror(code));
     }
     into->names = tls_certificate_names(chain[0]);
     if (check_names(chain[0], files, error) &&
-        tls_verify_chain(into->loaded, chain, count, &into->identity, error)) {
+        tls_verify_chain(into->loaded, chain, count, &into->identity, error) &&
+        check_handshake(into, chain[0], error)) {
         return true;
     }
     g_prefix_error(error, "with '%s' and '%s' others would refuse this process: it ",

@@ -39,7 +39,8 @@ struct tls_credentials {
 /* Reads the files; blocks. If they hold the same as for `former` (may be NULL), that is returned.
  * ownership  the caller has a reference to the result
  * errors     which file is not good, and why: it cannot be read, the key is another certificate's,
- *            or others with the same authorities would refuse the certificate */
+ *            others with the same authorities would refuse the certificate, or a handshake with it
+ *            fails */
 struct tls_credentials *tls_credentials_read(const struct tls_files *files,
                                              struct tls_credentials *former, GError **error);
 struct tls_credentials *tls_credentials_ref(struct tls_credentials *credentials);

@@ -1,9 +1,11 @@
 #include "tls/issue.h"
 #include "base/error.h"
+#include "base/fail_errno.h"
 #include "base/files/new_file.h"
 #include <arpa/inet.h>
 #include <gnutls/crypto.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #define COMMON_NAME_MAX 64 /* RFC 5280 */
@@ -132,11 +134,8 @@ static gnutls_datum_t datum_of(char *text)
 
 static bool is_authority_of(gnutls_x509_crt_t certificate, gnutls_x509_privkey_t key)
 {
-    struct key_id one = {.size = sizeof one.bytes}, other = one;
     return gnutls_x509_crt_get_ca_status(certificate, NULL) > 0 &&
-           gnutls_x509_crt_get_key_id(certificate, 0, one.bytes, &one.size) == 0 &&
-           gnutls_x509_privkey_get_key_id(key, 0, other.bytes, &other.size) == 0 &&
-           memcmp(one.bytes, other.bytes, sizeof one.bytes) == 0;
+           tls_certificate_has_key(certificate, key);
 }
 
 bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
@@ -166,6 +165,18 @@ bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
                      key_file, certificate_file);
 }
 
+static bool write_public(const char *path, const gnutls_datum_t *pem, GError **error)
+{
+    struct new_file *file = new_file_open(path, error);
+    if (file == NULL) return false;
+    if (new_file_write(file, pem->data, pem->size, error) &&
+        (chmod(new_file_part(file), 0644) == 0 || fail_errno(error, "set the mode of", path))) {
+        return new_file_keep(file, error);
+    }
+    new_file_drop(file);
+    return false;
+}
+
 bool tls_pair_write(const struct tls_pair *pair, const char *certificate_file, const char *key_file,
                     GError **error)
 {
@@ -175,7 +186,7 @@ bool tls_pair_write(const struct tls_pair *pair, const char *certificate_file, c
     if (code >= 0)
         code = gnutls_x509_crt_export2(pair->certificate, GNUTLS_X509_FMT_PEM, &certificate);
     bool good = done(code, error) && new_file_replace(key_file, key.data, key.size, error) &&
-                new_file_replace(certificate_file, certificate.data, certificate.size, error);
+                write_public(certificate_file, &certificate, error);
     gnutls_free(key.data);
     gnutls_free(certificate.data);
     return good;

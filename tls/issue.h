@@ -33,7 +33,7 @@ char *tls_issue_anonymous(struct tls_pair *pair, GError **error);
 /* PEM files; both block. The first file may hold several authorities: the key says which. */
 bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
                              struct tls_pair *pair, GError **error);
-/* Replaces each file atomically, with mode 0600. */
+/* Replaces each file atomically, the key with mode 0600 and the certificate with 0644. */
 bool tls_pair_write(const struct tls_pair *pair, const char *certificate_file, const char *key_file,
                     GError **error);
 

@@ -6,6 +6,7 @@
 
 #define NAMES_MAX 256
 #define NAME_BYTES 256
+#define KEY_ID_BYTES 64
 
 /* ---- names */
 
@@ -60,23 +61,73 @@ bool tls_certificate_is_for(gnutls_x509_crt_t certificate, enum tls_role role, c
            g_strv_contains((const char *const *)names, wanted);
 }
 
+bool tls_certificate_has_key(gnutls_x509_crt_t certificate, gnutls_x509_privkey_t key)
+{
+    unsigned char one[KEY_ID_BYTES], other[KEY_ID_BYTES];
+    size_t one_size = sizeof one, other_size = sizeof other;
+    return gnutls_x509_crt_get_key_id(certificate, 0, one, &one_size) == 0 &&
+           gnutls_x509_privkey_get_key_id(key, 0, other, &other_size) == 0 &&
+           memcmp(one, other, one_size) == 0;
+}
+
 /* ---- chains */
 
-/* The first expiry among those of the chain and of the authorities above it. */
+static int64_t expiry_of(gnutls_x509_crt_t certificate)
+{
+    return gnutls_x509_crt_get_expiration_time(certificate);
+}
+
+static bool is_signed_by(gnutls_x509_crt_t certificate, gnutls_x509_crt_t issuer)
+{
+    unsigned flags = GNUTLS_VERIFY_DISABLE_TIME_CHECKS | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS;
+    unsigned faults = 0;
+    return gnutls_x509_crt_check_issuer(certificate, issuer) != 0 &&
+           gnutls_x509_crt_verify(certificate, &issuer, 1, flags, &faults) == 0 && faults == 0;
+}
+
+/* Until when the trusted authorities vouch for `certificate`; 0 if none has signed it. Several may
+ * have, such as a root and its renewed copy, and then the one that lasts longest counts. */
+static int64_t find_trust_expiry(gnutls_x509_trust_list_t authorities,
+                                 gnutls_x509_crt_t certificate, unsigned depth)
+{
+    int64_t latest = 0;
+    gnutls_x509_trust_list_iter_t position = NULL;
+    gnutls_x509_crt_t authority;
+    while (gnutls_x509_trust_list_iter_get_ca(authorities, &position, &authority) == 0) {
+        if (expiry_of(authority) > latest && is_signed_by(certificate, authority)) {
+            bool is_root = gnutls_x509_crt_check_issuer(authority, authority) != 0;
+            int64_t above = is_root || depth == TLS_CHAIN_MAX
+                                ? 0
+                                : find_trust_expiry(authorities, authority, depth + 1);
+            int64_t end = above == 0 ? expiry_of(authority) : MIN(above, expiry_of(authority));
+            latest = MAX(latest, end);
+        }
+        gnutls_x509_crt_deinit(authority);
+    }
+    gnutls_x509_trust_list_iter_deinit(position);
+    return latest;
+}
+
+/* When the last path from the holder's certificate to a trusted authority expires. The chain may
+ * go on beyond such an authority, with a cross-certificate that this verifier does not need.
+ * `authorities` may be NULL. */
 static int64_t find_expiry(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t *chain,
                            unsigned count)
 {
-    int64_t end = INT64_MAX;
-    for (unsigned i = 0; i < count; i++)
-        end = MIN(end, (int64_t)gnutls_x509_crt_get_expiration_time(chain[i]));
-    gnutls_x509_crt_t last = chain[count - 1], above;
-    for (int i = 0; i < TLS_CHAIN_MAX; i++) {
-        if (gnutls_x509_trust_list_get_issuer(authorities, last, &above, 0) != 0) break;
-        end = MIN(end, (int64_t)gnutls_x509_crt_get_expiration_time(above));
-        if (gnutls_x509_crt_equals(above, last)) break;
-        last = above; /* the list's own */
+    gnutls_x509_crt_t root;
+    /* The usual case, without the cost of a search: the certificate is the first to expire. */
+    if (authorities != NULL &&
+        gnutls_x509_trust_list_get_issuer(authorities, chain[0], &root, 0) == 0 &&
+        gnutls_x509_crt_check_issuer(root, root) != 0 && expiry_of(root) >= expiry_of(chain[0])) {
+        return expiry_of(chain[0]);
     }
-    return end;
+    int64_t of_chain = INT64_MAX, latest = 0;
+    for (unsigned i = 0; i < count; i++) {
+        int64_t of_trust = authorities != NULL ? find_trust_expiry(authorities, chain[i], 0) : 0;
+        of_chain = MIN(of_chain, expiry_of(chain[i]));
+        latest = MAX(latest, MIN(of_chain, of_trust));
+    }
+    return latest != 0 ? latest : of_chain;
 }
 
 static char *text_of_time(int64_t time_s)
@@ -86,16 +137,30 @@ static char *text_of_time(int64_t time_s)
 }
 
 /* Shows the clock too: it is as often wrong as the certificate. */
-static bool fail_by_time(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t *chain,
-                         unsigned count, GError **error)
+static char *describe_period(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t *chain,
+                             unsigned count)
 {
     g_autofree char *from = text_of_time(gnutls_x509_crt_get_activation_time(chain[0]));
     g_autofree char *to = text_of_time(find_expiry(authorities, chain, count));
     g_autofree char *now = text_of_time(time(NULL));
-    return error_set(error, ERROR_FAILED,
-                     "has a certificate, or an authority, that has expired or is not valid yet: "
-                     "from %s to %s, and the clock here says %s",
-                     from, to, now);
+    return g_strdup_printf("valid from %s to %s, and the clock here says %s", from, to, now);
+}
+
+char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_datum_t *encoded,
+                          unsigned count, gnutls_x509_crt_fmt_t format)
+{
+    gnutls_x509_crt_t chain[TLS_CHAIN_MAX] = {NULL};
+    gnutls_x509_trust_list_t authorities = NULL;
+    unsigned imported = 0;
+    if (trust != NULL) gnutls_certificate_get_trust_list(trust, &authorities);
+    while (imported < MIN(count, TLS_CHAIN_MAX) && gnutls_x509_crt_init(&chain[imported]) == 0 &&
+           gnutls_x509_crt_import(chain[imported], &encoded[imported], format) == 0) {
+        imported++;
+    }
+    char *text = imported > 0 ? describe_period(authorities, chain, imported) : NULL;
+    for (unsigned i = 0; i < TLS_CHAIN_MAX; i++)
+        g_clear_pointer(&chain[i], gnutls_x509_crt_deinit);
+    return text;
 }
 
 static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities,
@@ -109,8 +174,12 @@ static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities
     if (code < 0)
         return error_set(error, ERROR_FAILED, "has a certificate that cannot be verified: %s",
                          gnutls_strerror(code));
-    if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0)
-        return fail_by_time(authorities, chain, count, error);
+    if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0) {
+        g_autofree char *period = describe_period(authorities, chain, count);
+        return error_set(error, ERROR_FAILED, "has a certificate, or an authority, that %s: %s",
+                         (faults & GNUTLS_CERT_EXPIRED) != 0 ? "has expired" : "is not valid yet",
+                         period);
+    }
     if ((faults & GNUTLS_CERT_PURPOSE_MISMATCH) != 0) {
         return error_set(
             error, ERROR_FAILED,

@@ -22,4 +22,13 @@ bool tls_certificate_is_for(gnutls_x509_crt_t certificate, enum tls_role role, c
 bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,
                       unsigned count, struct tls_identity *identity, GError **error);
 
+/* For an error about a chain that is expired or not valid yet: "valid from … to …, and the clock
+ * here says …". `encoded` has the certificates as a peer sent them. `trust` may be NULL.
+ * Returns a string for g_free, or NULL if there is no certificate that can be parsed. */
+char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_datum_t *encoded,
+                          unsigned count, gnutls_x509_crt_fmt_t format);
+
+/* Whether `key` is the private key of `certificate`. */
+bool tls_certificate_has_key(gnutls_x509_crt_t certificate, gnutls_x509_privkey_t key);
+
 #endif

@@ -6,6 +6,8 @@
 
 #include "tls/credentials.h"
 
+#define TLS_ERROR_SIZE 512 /* enough for tls_watch_get_error, unless the paths are very long */
+
 struct tls_watch;
 /* Reads the files at once, with the errors of tls_credentials_read. Copies `files`. */
 struct tls_watch *tls_watch_open(const struct tls_files *files, GError **error);

@@ -10,6 +10,7 @@ const titles = {
   // of alarms and warnings; others are made from their code
   maintenance: 'Maintenance is on',
   long_lease: 'A failover waits for an earlier lease',
+  loopback_nodes: 'Nodes on loopback',
   two_servers: 'Only two servers',
   tokens_expiring: 'Tokens expire soon',
   tokens_unconfirmed: 'Tokens from before the recovery are valid',

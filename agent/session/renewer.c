@@ -47,6 +47,7 @@ struct renewer {
     char *node;
     /* The thread's. */
     struct client *client;
+    struct tls_watch *tls; /* borrowed; may be NULL */
     struct endpoints *servers;
     /* While no server responds they take turns, so that a request leaves every T/20. */
     struct attempt attempts[2];
@@ -217,6 +218,14 @@ static void add_pulse(struct renewer *renewer, Brood__LeaseRequest *request)
     if (has_stopped && !waits_any_uninterruptible()) warden_send_hanging(renewer->socket);
 }
 
+/* For g_free; NULL if there is none. It quotes paths, which need not be UTF-8 as JSON must. */
+static char *get_credentials_error(const struct renewer *renewer)
+{
+    char text[TLS_ERROR_SIZE];
+    tls_watch_get_error(renewer->tls, text, sizeof text);
+    return text[0] != '\0' ? g_utf8_make_valid(text, -1) : NULL;
+}
+
 static void send_renewal(void *data)
 {
     struct request_slot *slot = data;
@@ -242,6 +251,8 @@ static void send_renewal(void *data)
     request.waited_ms = (int64_t)waits_longest(waits_for);
     request.has_waited_ms = request.waited_ms >= REPORTED_STALL_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
+    g_autofree char *credentials_error = get_credentials_error(renewer);
+    request.credentials_error = credentials_error;
     lease_holder_fill_request(renewer->holder, &request, &report);
     attempt->sent_ms = now_ms;
     g_strlcpy(attempt->server, endpoints_current(renewer->servers), sizeof attempt->server);
@@ -415,6 +426,7 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     g_mutex_init(&renewer->mutex);
     renewer->thread = thread;
     renewer->client = client;
+    renewer->tls = tls;
     client_set_tls(client, tls);
     client_set_token(client, token);
     renewer->node = g_strdup(node);

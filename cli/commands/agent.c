@@ -471,7 +471,7 @@ const struct command agent_command = {
         "to the process in DIR/warden.pid.\n\n"
         "  brood agent --name n1 --servers https://a:4700,https://b:4700 \\\n"
         "    --tls-ca ca.pem --tls-cert agent-n1.pem --tls-key agent-n1.key \\\n"
-        "    --data-dir /var/lib/brood-agent --label zone=a",
+        "    --http 10.0.0.11:4702 --data-dir /var/lib/brood-agent --label zone=a",
     .options = {agent_options},
     .api = API_NONE,
     .has_config_file = true,

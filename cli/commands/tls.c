@@ -51,7 +51,8 @@ const struct command tls_command = {
     .name = "tls",
     .summary = "Create the certificates of a cluster",
     .usage = "ca|cert [OPTION...]",
-    .description = "Creates the certificates of a cluster, as files with mode 0600.\n\n"
+    .description = "Creates the certificates of a cluster. Everybody may read a certificate (mode\n"
+                   "0644), and only its owner a key (0600).\n\n"
                    "  brood tls ca\n"
                    "  brood tls cert --server 1 --host 10.0.0.1\n"
                    "  brood tls cert --agent n1",
@@ -80,7 +81,7 @@ static int run_tls_ca(const struct invocation *call)
             EXIT_FAILED, "%s or %s exists, and an authority is never replaced: use another --dir",
             certificate, key);
     }
-    if (options.dir != NULL && g_mkdir_with_parents(options.dir, 0700) != 0)
+    if (options.dir != NULL && g_mkdir_with_parents(options.dir, 0755) != 0)
         return command_fail(EXIT_FAILED, "make %s: %s", options.dir, g_strerror(errno));
     if (tls_issue_authority(options.ca_days * DAY_S, &pair, &error) &&
         write_pair(&pair, "ca", &error)) {

@@ -91,6 +91,7 @@ static bool call_webhook(struct delivery *delivery, const cJSON *message, int64_
     client_send(delivery->client,
                 &(struct client_request){.method = "POST",
                                          .url = delivery->url,
+                                         .is_external = true,
                                          .body = body,
                                          .body_size = strlen(body),
                                          .connect_timeout_ms = (uint64_t)timeout_ms,

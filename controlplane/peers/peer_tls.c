@@ -172,6 +172,13 @@ static enum peer_tls_status verify(struct peer_tls *tls)
     if (code < 0) return failed(tls, code);
     if (faults == 0) return PEER_TLS_DONE;
     peer_tls_refuse(tls, certificate_refusal(faults));
+    if (tls->end.refusal == PEER_REFUSED_EXPIRED) {
+        unsigned count = 0;
+        const gnutls_datum_t *chain = gnutls_certificate_get_peers(tls->session, &count);
+        g_autofree char *period =
+            tls_describe_period(tls->credentials->loaded, chain, count, GNUTLS_X509_FMT_DER);
+        if (period != NULL) g_strlcpy(tls->end.detail, period, sizeof tls->end.detail);
+    }
     if (tls->end.refusal == PEER_REFUSED_TLS &&
         gnutls_certificate_verification_status_print(faults, GNUTLS_CRT_X509, &text, 0) == 0) {
         g_strlcpy(tls->end.detail, (const char *)text.data, sizeof tls->end.detail);

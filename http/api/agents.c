@@ -134,7 +134,7 @@ void agents_lease(struct request *request)
     const struct http_server *server = request->thread->server;
     if (server->options.tls != NULL)
         agent_certificates_note(server->agent_certificates, request->arguments[0],
-                                &request->certificate);
+                                &request->certificate, body->credentials_error);
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
     else request_renew(request, request->arguments[0], body, lease_done);

@@ -1,4 +1,5 @@
 #include "http/api/alarms.h"
+#include "base/address.h"
 #include "base/clock.h"
 #include "blobs/blob_upkeep.h"
 #include "controlplane/decide/token_review.h"
@@ -38,6 +39,8 @@ static const struct {
     {"disk_low", "make room on the disk of its data directory"},
     {"certificate_expires", "put a new certificate in its place: the server reads it by itself"},
     {"agent_certificate_expires", "brood tls cert --agent NODE, and put the files in their place"},
+    {"agent_credentials_refused",
+     "correct the files that are named: the agent reads them by itself"},
     {"insecure", "give the cluster certificates: brood tls --help"},
     {"credentials_refused", "correct the files that are named: the server reads them by itself"},
     {"blobs_missing", "make room on its disk, or push the files again: brood blobs --missing"},
@@ -206,6 +209,20 @@ static void of_agent_certificates(const struct alarms *alarms, const struct stat
                 MAX(days, 0));
 }
 
+static bool of_agent_credentials(const struct node_record *node, void *data)
+{
+    struct alarms of_node = *(const struct alarms *)data;
+    g_autofree char *error =
+        agent_certificates_error(of_node.thread->server->agent_certificates, node->name);
+    if (error == NULL || node_is_gone(node)) return true;
+    of_node.node = node->name;
+    raise_alarm(&of_node, "agent_credentials_refused",
+                "the agent of node %s still uses its previous certificates, and could not start "
+                "again with the files on its disk: %s",
+                node->name, error);
+    return true;
+}
+
 static void of_foreign_agents(const struct alarms *alarms, bool authenticated)
 {
     g_autofree char *text = foreign_agents_describe(alarms->thread->server->foreign_agents,
@@ -322,6 +339,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     }
     if (status->leads) of_schedules(&alarms, state);
     if (status->leads) of_agent_certificates(&alarms, state);
+    if (status->leads) state_each_node(state, NULL, of_agent_credentials, &alarms);
     if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
     if (status->leads && state_era(state).settling) of_unsettled_era(&alarms, state);
     else if (status->leads) of_unconfirmed_leases(&alarms, state);
@@ -387,6 +405,37 @@ static void of_tokens(const struct alarms *warnings, const struct state *state,
     }
 }
 
+static bool advertises_loopback(const Brood__AgentRegistration *registration)
+{
+    return (registration->http != NULL && address_is_loopback(registration->http)) ||
+           (registration->address != NULL && address_host_is_loopback(registration->address));
+}
+
+/* A warning and no alarm, because all works if the node is on the same machine as the servers. */
+static void of_loopback_nodes(const struct alarms *warnings, const struct state *state)
+{
+    g_auto(GStrv) servers = state_server_addresses(state);
+    char *names[LIMIT_NODES_NAMED];
+    size_t count = 0;
+    bool is_local = true;
+
+    for (char **server = servers; *server != NULL; server++)
+        is_local = is_local && address_is_loopback(*server);
+    if (is_local) return;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (node_is_gone(at.node) || !advertises_loopback(at.node->registration)) continue;
+        if (count < LIMIT_NODES_NAMED) names[count] = at.node->name;
+        count++;
+    }
+    if (count == 0) return;
+    g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
+    raise_alarm(warnings, "loopback_nodes",
+                "nodes that advertise a loopback address, unlike the servers: %s. Other machines "
+                "cannot reach their children or their output. Give each agent an address of its "
+                "machine in --http, and in --advertise if that is set",
+                nodes);
+}
+
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Token *viewer, const Brood__Tolerance *tolerance,
                    alarm_function *each, void *data)
@@ -417,6 +466,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
         raise_alarm(&warnings, "nodes_at_risk", "%s", risk);
     }
     of_tokens(&warnings, state, viewer);
+    of_loopback_nodes(&warnings, state);
     of_foreign_agents(&warnings, false); /* a stranger must not be able to raise an alarm */
     g_autofree char *ignored = controlplane_describe_ignored_lease(thread->plane, state);
     if (ignored != NULL) raise_alarm(&warnings, "lease_option_ignored", "%s", ignored);

@@ -1,5 +1,6 @@
-/* certificate_expiry.h — when the agents' certificates expire, as the leader sees them with each
- * renewal of a lease. Not replicated: a new leader knows all within a lease. Any thread. */
+/* certificate_expiry.h — when the agents' certificates expire and whose files are unusable, as the
+ * leader learns with each renewal of a lease. Not replicated: a new leader knows all within a
+ * lease. Any thread. */
 #ifndef BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
 #define BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
 
@@ -10,9 +11,12 @@ struct agent_certificates;
 struct agent_certificates *agent_certificates_new(void);
 void agent_certificates_free(struct agent_certificates *certificates);
 
-/* The agent of `node` has shown this certificate, or none. */
+/* The agent of `node` has shown this certificate, or none. `error` is why it does not use the files
+ * on its disk, or NULL; it is copied. */
 void agent_certificates_note(struct agent_certificates *certificates, const char *node,
-                             const struct tls_identity *shown);
+                             const struct tls_identity *shown, const char *error);
+/* The last `error` of `node`, for g_free; NULL if there is none. */
+char *agent_certificates_error(struct agent_certificates *certificates, const char *node);
 /* The one that expires first among the nodes of `state`; nobody's if there is none. */
 struct tls_identity agent_certificates_first(struct agent_certificates *certificates,
                                              const struct state *state);

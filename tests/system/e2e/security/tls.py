@@ -96,6 +96,19 @@ def issue_shifted(cluster, seconds, name):
     return cluster.authority.files("client", name)
 
 
+def issue_by_openssl(cluster, curve, usage):
+    """A certificate for server 1, and its key."""
+    files = [os.path.join(cluster.directory, f"{curve}.{kind}") for kind in ("pem", "key")]
+    call(
+        *f"openssl req -x509 -noenc -newkey ec -pkeyopt ec_paramgen_curve:{curve}".split(),
+        *("-subj", "/CN=server-1.brood", "-out", files[0], "-keyout", files[1]),
+        *("-CA", cluster.authority.ca, "-CAkey", f"{cluster.authority.directory}/ca.key"),
+        *("-addext", "subjectAltName=DNS:server-1.brood,IP:127.0.0.1"),
+        *("-addext", "basicConstraints=CA:FALSE", "-addext", f"keyUsage={usage}"),
+    )
+    return files
+
+
 def agent_address(cluster, node):
     return re.findall(r" http=(\S+)", cluster.programs[f"agent-{node}"].log_text())[-1]
 
@@ -184,7 +197,7 @@ def check_client_certificates(cluster, foreign):
         ((), 200, 401, ""),
         (authority.issue("client", "server-1"), 200, 403, ""),
         (foreign.issue("server", 1), 401, 401, "no authority"),
-        (issue_shifted(cluster, -YEAR_S, "old"), 401, 401, "the clock here says"),
+        (issue_shifted(cluster, -YEAR_S, "old"), 401, 401, "has expired: valid from"),
         (issue_shifted(cluster, YEAR_S, "early"), 401, 401, "not valid yet"),
         (long_chain, 401, 401, "more than 8"),
     ):
@@ -203,6 +216,9 @@ def check_own_files(cluster, foreign):
     cut.write_text(pathlib.Path(good).read_text()[:300])
     large.write_text(pathlib.Path(good).read_text() + "\n" * 2**20)
 
+    backwards = pathlib.Path(cluster.directory, "backwards.pem")
+    backwards.write_text(pathlib.Path(authority.ca).read_text() + pathlib.Path(good).read_text())
+
     def flags(certificate, key):
         return ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]
 
@@ -211,6 +227,9 @@ def check_own_files(cluster, foreign):
         ("is larger than", (large, key)),
         ("holds no key", (good, good)),
         ("does not belong", (good, foreign.files("server", 1)[1])),
+        ("wrong order", (backwards, key)),
+        ("lacks digitalSignature", issue_by_openssl(cluster, "P-256", "keyAgreement")),
+        ("handshake fails", issue_by_openssl(cluster, "P-224", "digitalSignature")),
         ("no authority", foreign.files("server", 1)),
         ("not for its id", authority.issue("server", 2)),
         ("not for its id", authority.issue("agent", "server-1")),
@@ -218,7 +237,7 @@ def check_own_files(cluster, foreign):
         expect_refused(cluster, words, *server, "127.0.0.1:1", *flags(*files))
     expect_refused(cluster, "--host 127.0.0.9", *server, "127.0.0.9:1", *flags(good, key))
     expect_refused(cluster, "n1.agent.brood", *agent, *flags(*authority.issue("agent", "n2")))
-    for seconds in (YEAR_S, -YEAR_S):
+    for seconds, words in ((YEAR_S, "has expired"), (-YEAR_S, "is not valid yet")):
         expect_refused(
             cluster,
             "the clock here says",
@@ -229,7 +248,7 @@ def check_own_files(cluster, foreign):
         )
         expect_refused(
             cluster,
-            "clock",
+            f"{words}: valid from 2",
             "-s",
             cluster.url(),
             "--cacert",
@@ -240,12 +259,12 @@ def check_own_files(cluster, foreign):
     for more in ([], ["--insecure=false"]):
         expect_refused(cluster, "or --insecure", *server, "192.0.2.1:1", *more)
         expect_refused(cluster, "or --insecure", *agent, "--http", "0.0.0.0:0", *more)
-    for url, *trust in (
-        [cluster.url()],
-        [cluster.url(), "--cacert", foreign.ca],
-        [f"https://other.localhost:{cluster.port}", "--cacert", authority.ca],
+    for words, url, *trust in (
+        ["signed by an authority that this system trusts; give", cluster.url()],
+        ["signed by an authority in --cacert", cluster.url(), "--cacert", foreign.ca],
+        ["for this host", f"https://other.localhost:{cluster.port}", "--cacert", authority.ca],
     ):
-        expect_refused(cluster, "its certificate is not", "-s", url, *trust, "ps")
+        expect_refused(cluster, f"its certificate is not {words}", "-s", url, *trust, "ps")
     for words, *arguments in (
         ("never replaced", "ca"),
         ("give one of", "cert"),
@@ -255,8 +274,11 @@ def check_own_files(cluster, foreign):
     ):
         expect_refused(cluster, words, "tls", *arguments, "--dir", authority.directory)
     expect_equal(
-        {entry.stat().st_mode & 0o777 for entry in os.scandir(authority.directory)},
-        {0o600},
+        {
+            (file.suffix, file.stat().st_mode & 0o777)
+            for file in pathlib.Path(authority.directory).iterdir()
+        },
+        {(".pem", 0o644), (".key", 0o600), (".token", 0o600)},
         "modes of the files",
     )
 
@@ -368,6 +390,78 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     ]
     for program in reversed(cluster.programs.values()):
         expect_equal(program.stop(), 0, f"exit code of {program.name}, with a handshake under way")
+
+
+@scenario(closed=True, servers=1, agents=1)
+def an_agents_unusable_files_are_an_alarm_until_they_are_corrected(cluster):
+    os.truncate(cluster.authority.files("agent", "n1")[0], 300)
+    wait_until(
+        "the leader raises the alarm",
+        lambda: "holds no certificate" in alarms(cluster).get("agent_credentials_refused", ""),
+        10 * cluster.slow,
+        0.1,
+    )
+    cluster.authority.issue("agent", "n1")
+    wait_until("the alarm ends", lambda: not alarms(cluster), 10 * cluster.slow, 0.1)
+
+
+@scenario(closed=True, servers=1, agents=0)
+def a_certificate_expires_with_its_longest_path_to_a_trusted_authority(cluster):
+    """Neither an older copy of the root nor a cross-certificate for it shortens that."""
+    authority, server = cluster.authority, cluster.server(1)
+    former = Authority(cluster.brood, os.path.join(cluster.directory, "former"))
+    root, leaf = pathlib.Path(authority.ca), pathlib.Path(authority.files("server", 1)[0])
+    renewed = root.read_text()
+
+    def sign_root(*options):
+        command = ["openssl", "x509", "-in", root, "-days", "2", *options]
+        return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+    def expect_days(days, file, text):
+        loads = server.log_text().count("new credentials are")
+        file.with_suffix(".new").write_text(text)
+        file.with_suffix(".new").rename(file)
+        server.process.send_signal(signal.SIGHUP)
+        wait_until(
+            "the file is in use",
+            lambda: server.log_text().count("new credentials are") > loads,
+            10 * cluster.slow,
+        )
+        metric = "brood_certificate_expiry_timestamp_seconds"
+        wait_until(
+            f"the certificate has {days} days left",
+            lambda: round((server.metrics(metric)[0] - time.time()) / 86400) == days,
+            10 * cluster.slow,
+        )
+
+    older = sign_root("-key", f"{authority.directory}/ca.key")
+    cross = sign_root("-CA", former.ca, "-CAkey", f"{former.directory}/ca.key")
+    expect_days(2, root, older)
+    expect_days(365, root, older + renewed)
+    expect_days(2, root, older)
+    expect_days(2, leaf, leaf.read_text() + cross)
+    expect_days(365, root, renewed)
+
+
+@scenario(servers=1, agents=0)
+def a_node_on_loopback_is_a_warning_only_if_the_servers_are_not(cluster):
+    remote = Server(cluster, 1, cluster.address(2), [cluster.address(2)], "remote")
+    remote.flags = ["--insecure", "--advertise-http", "192.0.2.1:4700"]
+    cluster.programs[remote.name] = remote.start()
+
+    def warnings(address, host):
+        body = {"id": "x", "boot_id": "x", "address": host, "http": f"{host}:4702"}
+        wait_until(
+            "the node registers",
+            lambda: send_request(connect(address), "PUT", "/v1/agents/n4", body).status == 200,
+            10 * cluster.slow,
+        )
+        found = send_request(connect(address), "GET", "/v1/cluster").json["warnings"]
+        return [one["detail"] for one in found if one["code"] == "loopback_nodes"]
+
+    expect_equal(warnings(cluster.address(), "127.0.0.1"), [], "warnings on one machine")
+    expect("n4" in "".join(warnings(remote.http, "127.0.0.1")), "no warning names the node")
+    expect_equal(warnings(remote.http, "192.0.2.4"), [], "warnings once it has an address")
 
 
 @scenario(closed=True, servers=1, agents=0)
