@@ -28,7 +28,7 @@ void shared_state_try(struct shared_state *shared, const Brood__Command *command
 {
     const struct state *state = shared_state_read(shared);
     *result = (struct apply_result){.revision = state_revision(state)};
-    if (access_command(state, command, &result->fault)) state_try(state, command, result);
+    if (access_dry_run(state, command, &result->fault)) state_try(state, command, result);
     shared_state_done(shared);
 }
 

@@ -1835,7 +1835,7 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
-      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do."
+      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do. A token that may deploy nothing can use `dry_run` for what it may read; the values of secrets are then not compared (docs/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2939,7 +2939,7 @@ paths:
       operationId: getSnapshot
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
-      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored."
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; that needs `admin` for all."
       parameters:
         - {"name": "plain_secrets", "in": "query", "description": "Download it even if it holds secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/stale"}
@@ -3957,7 +3957,7 @@ components:
       required: ["right", "scope"]
       additionalProperties: false
       properties:
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin"], "description": "Each includes those before it"}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup"], "description": "Each of the first four includes those before it. `metrics` is part of `read`, and `backup` of `admin`; these two include no other, and need the scope `all`"}
         scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For deploy, and admin for less than all: the values of `user` that its specs may have. `root` allows any spec"}
     StoredRule:
@@ -4010,7 +4010,7 @@ components:
       properties:
         method: {"type": "string"}
         path: {"type": "string"}
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "public", "known", "agent", "join", "server", "bootstrap"]}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "public", "known", "agent", "join", "server", "bootstrap"]}
         scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
         servers: {"type": "boolean", "description": "Any server may ask too"}
     ServerRelease:

@@ -172,11 +172,18 @@ static void add_number(GPtrArray *headers, const char *name, uint64_t number)
 static GPtrArray *headers_for_leader(struct request *request)
 {
     GPtrArray *headers = g_ptr_array_new_with_free_func(g_free);
+    /* This server asks for the leader's revision in its own name: the caller may lack `read`. */
+    bool as_server = request->caller.by_local_token || request->route->where == HERE_CAUGHT_UP;
+    struct tls_identity sender = request->certificate;
+    if (as_server) {
+        sender = (struct tls_identity){.role = TLS_SERVER};
+        g_snprintf(sender.name, sizeof sender.name, "%" G_GUINT64_FORMAT,
+                   request->thread->server->options.server_id);
+    }
     for (size_t i = 0; i < G_N_ELEMENTS(request_headers); i++) {
         const char *value = request_header(request, request_headers[i]);
         if (value == NULL) continue;
-        if (request->caller.by_local_token && strcmp(request_headers[i], "Authorization") == 0)
-            continue;
+        if (as_server && strcmp(request_headers[i], "Authorization") == 0) continue;
         /* The leader believes this connection's headers, so a client must not add a line. */
         g_ptr_array_add(
             headers, g_strdelimit(g_strconcat(request_headers[i], ": ", value, NULL), "\r\n", ' '));
@@ -190,8 +197,8 @@ static GPtrArray *headers_for_leader(struct request *request)
         add_number(headers, FORWARD_STORED_HEADER, request->stored_bytes);
     if (request->idempotency_key != NULL)
         add_number(headers, FORWARD_TAKEN_HEADER, request->taken_revision);
-    if (request->certificate.role != TLS_NOBODY) {
-        g_autofree char *certificate = tls_identity_format(&request->certificate);
+    if (sender.role != TLS_NOBODY) {
+        g_autofree char *certificate = tls_identity_format(&sender);
         g_ptr_array_add(headers, g_strconcat(SENDER_CERTIFICATE_HEADER ": ", certificate, NULL));
     }
     g_ptr_array_add(headers, NULL);

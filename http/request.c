@@ -587,8 +587,9 @@ static bool may_write(struct request *request, const Brood__Command *command)
 {
     struct fault fault;
     if (token_allows_all(request->caller.rules, BROOD__RULE__RIGHT__ADMIN)) return true;
-    bool allowed =
-        access_command(shared_state_read(request->thread->plane->state), command, &fault);
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    bool allowed = request->dry_run ? access_dry_run(state, command, &fault)
+                                    : access_command(state, command, &fault);
     shared_state_done(request->thread->plane->state);
     return allowed || gate_refuse(request, &fault);
 }

@@ -114,8 +114,9 @@ const struct route routes[] = {
     ROUTE(POST, GROUP "/call", OPERATE, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_call,
           .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
 
-    ROUTE(POST, "/v1/apply", DEPLOY, EACH, .where = ON_LEADER, .handle = manifests_apply,
-          .body_max = LIMIT_MANIFEST_BYTES, .parameters = {"if_index", "if_plan", WAIT}),
+    ROUTE(POST, "/v1/apply", DEPLOY, EACH, .readers_may_try = true, .where = ON_LEADER,
+          .handle = manifests_apply, .body_max = LIMIT_MANIFEST_BYTES,
+          .parameters = {"if_index", "if_plan", WAIT}),
     ROUTE(GET, "/v1/deployments", READ, EACH, .where = ON_LEADER_OR_STALE,
           .handle = deployments_list, .interest = deployments_interest,
           .parameters = {PAGES, "owner", "supervisor", "state"}),
@@ -180,14 +181,14 @@ const struct route routes[] = {
           .handle = cluster_remove_server),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, .where = ON_LEADER, .handle = cluster_transfer),
 
-    ROUTE(GET, "/v1/cluster/snapshot", ADMIN, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get,
+    ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get,
           .parameters = {"plain_secrets"}),
 
     ROUTE(GET, "/v1/problems", READ, EACH, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
           .handle = problems_list),
-    ROUTE(GET, "/v1/targets/children", READ, EACH, .where = ON_LEADER_OR_STALE,
+    ROUTE(GET, "/v1/targets/children", METRICS, EACH, .where = ON_LEADER_OR_STALE,
           .handle = targets_children, .parameters = {"supervisor", "service", "group", "port"}),
-    ROUTE(GET, "/v1/targets/agents", READ, ANY, .where = ON_LEADER_OR_STALE,
+    ROUTE(GET, "/v1/targets/agents", METRICS, ANY, .where = ON_LEADER_OR_STALE,
           .handle = targets_agents),
 
     ROUTE(GET, "/v1/events", READ, EACH, .where = HERE, .handle = events_get,
@@ -218,7 +219,7 @@ const struct route routes[] = {
     ROUTE(GET, "/livez", PUBLIC, NONE, .where = HERE, .handle = health_live),
     ROUTE(GET, "/readyz", PUBLIC, NONE, .where = HERE, .handle = health_ready,
           .parameters = {"noleader"}),
-    ROUTE(GET, "/metrics", READ, ALL, .where = HERE, .handle = metrics_get,
+    ROUTE(GET, "/metrics", METRICS, ALL, .where = HERE, .handle = metrics_get,
           .parameters = {"children"}),
     ROUTE(GET, "/openapi.json", PUBLIC, NONE, .where = HERE, .handle = dashboard_openapi),
     ROUTE(GET, "/", PUBLIC, NONE, .where = HERE, .handle = dashboard_file),
@@ -248,10 +249,10 @@ const char *http_method_name(enum http_method method)
 const char *route_right_name(enum route_right right)
 {
     static const char *const names[] = {
-        [RIGHT_READ] = "read",          [RIGHT_OPERATE] = "operate", [RIGHT_DEPLOY] = "deploy",
-        [RIGHT_ADMIN] = "admin",        [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
-        [RIGHT_AGENT] = "agent",        [RIGHT_JOIN] = "join",       [RIGHT_SERVER] = "server",
-        [RIGHT_BOOTSTRAP] = "bootstrap"};
+        [RIGHT_READ] = "read",           [RIGHT_OPERATE] = "operate", [RIGHT_DEPLOY] = "deploy",
+        [RIGHT_ADMIN] = "admin",         [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
+        [RIGHT_AGENT] = "agent",         [RIGHT_JOIN] = "join",       [RIGHT_SERVER] = "server",
+        [RIGHT_BOOTSTRAP] = "bootstrap", [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup"};
     return names[right];
 }
 

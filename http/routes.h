@@ -29,6 +29,8 @@ enum route_right {
     RIGHT_OPERATE = BROOD__RULE__RIGHT__OPERATE,
     RIGHT_DEPLOY = BROOD__RULE__RIGHT__DEPLOY,
     RIGHT_ADMIN = BROOD__RULE__RIGHT__ADMIN,
+    RIGHT_METRICS = BROOD__RULE__RIGHT__METRICS,
+    RIGHT_BACKUP = BROOD__RULE__RIGHT__BACKUP,
     RIGHT_PUBLIC,    /* nothing: it shows nothing of the cluster's state */
     RIGHT_KNOWN,     /* any valid credentials */
     RIGHT_AGENT,     /* to be the node in the path; not even an admin is */
@@ -59,7 +61,8 @@ struct route {
     const char *pattern;
     enum route_right right;
     enum route_scope scope;
-    bool servers_too; /* a server may call it without the right */
+    bool servers_too;     /* a server may call it without the right */
+    bool readers_may_try; /* with ?dry_run, `read` is enough: see access_dry_run */
     enum route_where where;
     bool leader_knows_more; /* than the replicated state: ?consistent is forwarded too */
     /* Responds now or later. For a read, the state is as recent as the request requires. */

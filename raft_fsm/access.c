@@ -757,3 +757,35 @@ bool access_command(const struct state *state, const Brood__Command *command, st
     g_clear_pointer(&trial.groups, g_hash_table_unref);
     return allowed;
 }
+
+bool access_is_preview(const struct state *state, const Brood__Command *command)
+{
+    if (command->caller == NULL || command->caller->token == NULL) return false;
+    const struct token_record *record = state_token(state, command->caller->token);
+    return record == NULL || !token_allows_anywhere(record->token, DEPLOY);
+}
+
+/* The checks are those of the write, so that a plan shows nothing that they do not cover. */
+bool access_dry_run(const struct state *state, const Brood__Command *command, struct fault *fault)
+{
+    bool is_preview = command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&
+                      access_is_preview(state, command);
+    const struct token_record *record =
+        is_preview ? state_token(state, command->caller->token) : NULL;
+    if (record == NULL || record->token->kind != BROOD__TOKEN__KIND__USER)
+        return access_command(state, command, fault);
+    message_autofree Brood__Token *deployer = message_copy(&record->token->base);
+    for (size_t i = 0; i < deployer->n_rules; i++) {
+        Brood__Rule *rule = deployer->rules[i];
+        if (!token_rule_grants(rule, READ)) continue;
+        rule->right = DEPLOY;
+        rule->users = g_renew(char *, rule->users, rule->n_users + 1);
+        rule->users[rule->n_users++] = g_strdup("root");
+    }
+    struct trial trial = {.state = state, .token = deployer, .fault = fault};
+    bool allowed = user_may(&trial, command);
+    g_clear_pointer(&trial.groups, g_hash_table_unref);
+    if (!allowed && fault != NULL)
+        g_strlcat(fault->detail, " (for a dry run, 'read' is enough)", sizeof fault->detail);
+    return allowed;
+}

@@ -28,5 +28,11 @@ bool access_event(const struct state *state, const Brood__Token *token, const st
  * the credentials have been revoked. Checked before a command is proposed, so that a refusal costs
  * no log entry; and again when it is applied, so that nothing can change in between. */
 bool access_command(const struct state *state, const Brood__Command *command, struct fault *fault);
+/* A preview is the dry run of a manifest by a token that may deploy nothing. For a command that
+ * writes specs, this says whether its token is such a one; it is then never applied. */
+bool access_is_preview(const struct state *state, const Brood__Command *command);
+/* access_command for a dry run. A preview needs `read` wherever applying needs `deploy`, and no
+ * users. */
+bool access_dry_run(const struct state *state, const Brood__Command *command, struct fault *fault);
 
 #endif

@@ -216,7 +216,9 @@ void state_try(const struct state *state, const Brood__Command *command,
         return;
     case KIND(PUT_CHILD): check_put_child(state, command->put_child, result); return;
     case KIND(CHILD_REQUEST): check_child_request(state, command->child_request, result); return;
-    case KIND(APPLY_MANIFEST): check_apply_manifest(state, command->apply_manifest, result); return;
+    case KIND(APPLY_MANIFEST):
+        plan_manifest(state, command->apply_manifest, access_is_preview(state, command), result);
+        return;
     case KIND(DEPLOYMENT_REQUEST):
         check_deployment_request(state, command->deployment_request, result);
         return;

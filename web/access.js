@@ -3,7 +3,8 @@
 
 import {element, setText} from './format.js';
 
-const rights = ['read', 'operate', 'deploy', 'admin']; // each includes those before it
+// Each includes those before it. The rights `metrics` and `backup` allow nothing on this page.
+const rights = ['read', 'operate', 'deploy', 'admin'];
 let rules = [];
 let signedIn = null;
 
@@ -42,7 +43,7 @@ async function signIn() {
     const response = await fetch(
         'v1/tokens/self', {headers, cache: 'no-store', signal: AbortSignal.timeout(10000)});
     const body = await response.json();
-    if (response.ok && body.rules.length > 0) {
+    if (response.ok && body.rules.some((rule) => rights.includes(rule.right))) {
       show(body);
       return headers;
     }
@@ -78,7 +79,7 @@ function promptForToken(why) {
 }
 
 function show(token) {
-  rules = token.rules;
+  rules = token.rules.filter((rule) => rights.includes(rule.right));
   history.replaceState(null, '');
   const reader = rules.every((rule) => rule.right === 'read');
   document.getElementById('account').hidden = !token.enforced;

@@ -11,7 +11,7 @@
 static struct {
     char *file, *data_dir;
     char **users;
-    bool force;
+    bool force, metrics, backup, no_programs;
     int64_t ttl_ms;                               /* -1: not given */
     char **scopes[BROOD__RULE__RIGHT__ADMIN + 1]; /* by right */
 } options = {.ttl_ms = -1};
@@ -139,6 +139,14 @@ static int make(struct api *api, const char *path, Brood__TokenRequest request)
     return EXIT_DONE;
 }
 
+static void add_rule_for_all(GPtrArray *rules, Brood__Rule__Right right)
+{
+    Brood__Rule rule = BROOD__RULE__INIT;
+    MESSAGE_SET(&rule, right, right);
+    rule.scope = (char *)"all";
+    g_ptr_array_add(rules, g_memdup2(&rule, sizeof rule));
+}
+
 /* Brood__Rule *, which borrow their strings from the options. */
 static GPtrArray *rules_of_options(bool *takes_users)
 {
@@ -156,20 +164,28 @@ static GPtrArray *rules_of_options(bool *takes_users)
             g_ptr_array_add(rules, g_memdup2(&rule, sizeof rule));
         }
     }
+    if (options.metrics) add_rule_for_all(rules, BROOD__RULE__RIGHT__METRICS);
+    if (options.backup) add_rule_for_all(rules, BROOD__RULE__RIGHT__BACKUP);
     return rules;
 }
 
 static const struct cli_option create_options[] = {
     {"read", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__READ], "SCOPE"),
-     "May see specs, states, events and output"},
+     "May see specs, states, events and output, and compare manifests"},
     {"operate", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__OPERATE], "SCOPE"),
      "May also start, stop, restart, move, signal and call"},
     {"deploy", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__DEPLOY], "SCOPE"),
      "May also write and remove specs, and push files"},
     {"admin", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__ADMIN], "SCOPE"),
      "May also manage tokens; with 'all', do anything"},
+    {"metrics", 0, OPTION_FLAG(&options.metrics),
+     "May read the servers' metrics and the lists of scrape targets"},
+    {"backup", 0, OPTION_FLAG(&options.backup),
+     "May save snapshots, which contain all specs, unless a secret is not sealed"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
      "User of the nodes that its specs may run as (repeatable); root allows any"},
+    {"no-programs", 0, OPTION_FLAG(&options.no_programs),
+     "In place of --user: may register names, but write no spec of a service or child"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until it expires (default: never)"},
     {0},
 };
@@ -179,12 +195,18 @@ static int run_token_create(const struct invocation *call)
     bool takes_users = false;
     g_autoptr(GPtrArray) rules = rules_of_options(&takes_users);
     if (rules->len == 0)
-        return command_fail(EXIT_USAGE, "give it a right: --read, --operate, --deploy or --admin");
-    if (takes_users != (options.users != NULL)) {
         return command_fail(
             EXIT_USAGE,
-            takes_users ? "who may deploy may run programs on the nodes: say with --user as whom"
-                        : "--user limits only --deploy, and --admin for less than all");
+            "give it a right: --read, --operate, --deploy, --admin, --metrics or --backup");
+    if (options.no_programs && options.users != NULL)
+        return command_fail(EXIT_USAGE, "--no-programs and --user exclude each other");
+    if (takes_users != (options.users != NULL || options.no_programs)) {
+        return command_fail(
+            EXIT_USAGE,
+            takes_users
+                ? "who may deploy may run programs on the nodes: say with --user as whom, "
+                  "or give --no-programs"
+                : "--user and --no-programs limit only --deploy, and --admin for less than all");
     }
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
     request.name = call->arguments[0];
@@ -200,7 +222,8 @@ const struct command token_create_command = {
     .description = "Creates a token and prints its secret, once. SCOPE is all, supervisor:NAME,\n"
                    "group:NAME or prefix:TEXT. Each right can be given for several scopes.\n\n"
                    "  brood token create ci --deploy supervisor:shop --user www-data --ttl 90d\n"
-                   "  brood token create oncall --read all --operate prefix:web-",
+                   "  brood token create oncall --read all --operate prefix:web-\n"
+                   "  brood token create prometheus --metrics",
     .arguments = {1, 1},
     .options = {create_options, file_options},
     .run = run_token_create,

@@ -3,6 +3,7 @@
 #include "http/api/children.h"
 #include "http/api/deployments.h"
 #include "http/api/handlers.h"
+#include "http/auth/gate.h"
 #include "http/response.h"
 #include "model/json/json.h"
 #include "model/limits.h"
@@ -81,12 +82,37 @@ static void hide_foreign(struct request *request, GPtrArray *names)
     request_read_unlock(request);
 }
 
+/* The names of the entries that give a secret's value, as a set. */
+static GHashTable *entries_with_values(const struct manifest *manifest)
+{
+    GHashTable *names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    for (size_t i = 0; i < manifest->count; i++) {
+        const Brood__ChildSpec *spec = manifest->children[i];
+        for (size_t k = 0; k < spec->n_secrets; k++)
+            if (spec->secrets[k]->value->has_value) g_hash_table_add(names, g_strdup(spec->name));
+    }
+    return names;
+}
+
+static void warn_of_uncompared(Brood__ApplyResponse *response, GHashTable *with_values)
+{
+    for (size_t i = 0; i < response->n_plan; i++) {
+        Brood__PlanStep *step = response->plan[i];
+        if (strcmp(step->action, "create") == 0 || !g_hash_table_contains(with_values, step->name))
+            continue;
+        step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
+        step->warnings[step->n_warnings++] = g_strdup(
+            "the values of its secrets were not compared, because the token may not deploy");
+    }
+}
+
 static void apply_done(struct request *request, struct apply_result *result)
 {
     if (result->left_over != NULL && result->left_over->len > 0)
         hide_foreign(request, result->left_over);
     request->shown_index = result->revision;
     message_autofree Brood__ApplyResponse *response = response_of(result);
+    if (gate_is_preview(request)) warn_of_uncompared(response, request->data);
     if (request_parameter(request, "wait") == NULL || result->deployment == 0)
         response_message(request, MHD_HTTP_OK, &response->base);
     else
@@ -151,6 +177,9 @@ void manifests_apply(struct request *request)
     struct manifest manifest;
 
     if (!read_parameters(request, &apply) || !read_manifest(request, &manifest)) return;
+    if (gate_is_preview(request))
+        request_set_data(request, entries_with_values(&manifest),
+                         (GDestroyNotify)g_hash_table_unref);
     manifest_to_command(&manifest, &apply);
     request_write(request, COMMAND(APPLY_MANIFEST, .apply_manifest = &apply), apply_done);
     manifest_clear(&manifest);

@@ -2,6 +2,7 @@
  * it is never in memory as a whole, and other requests have their turns between its pieces. */
 #include "base/clock.h"
 #include "http/api/handlers.h"
+#include "http/auth/gate.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
@@ -44,6 +45,25 @@ static void free_download(void *data)
     g_free(download);
 }
 
+/* False after responding with a problem. A secret may be a credential for anything, this cluster
+ * included, so the right `backup` alone never yields one. */
+static bool may_show_secrets(struct request *request, bool requested)
+{
+    const Brood__Token *token = request->caller.rules;
+    if (!token_allows_all(token, BROOD__RULE__RIGHT__ADMIN)) {
+        struct fault fault;
+        token_lacks(token, BROOD__RULE__RIGHT__ADMIN,
+                    "a snapshot with secrets that were set without --secrets-key-file", NULL,
+                    &fault);
+        return gate_refuse(request, &fault);
+    }
+    return requested ||
+           response_problem(
+               request, FAULT_CONFLICT, "/plain_secrets",
+               "the snapshot would show secrets that were set without --secrets-key-file; "
+               "to save it anyway, use --plain-secrets or ?plain_secrets");
+}
+
 void snapshot_get(struct request *request)
 {
     const struct http_options *options = &request->thread->server->options;
@@ -54,12 +74,8 @@ void snapshot_get(struct request *request)
 
     struct snapshot *snapshot = snapshot_take(request_read_lock(request));
     request_read_unlock(request);
-    if (!plain_secrets && snapshot_has_plain_secrets(snapshot)) {
+    if (snapshot_has_plain_secrets(snapshot) && !may_show_secrets(request, plain_secrets)) {
         snapshot_free(snapshot);
-        response_problem(
-            request, FAULT_CONFLICT, "/plain_secrets",
-            "the snapshot would show secrets that were set without --secrets-key-file; "
-            "to save it anyway, use --plain-secrets or ?plain_secrets");
         return;
     }
     struct download *download = g_new0(struct download, 1);

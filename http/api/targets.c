@@ -84,7 +84,7 @@ static bool is_target(const struct scan *scan, const struct child_record *child)
            (scan->supervisor == NULL || strcmp(child->spec->supervisor, scan->supervisor) == 0) &&
            (scan->service == NULL || g_strcmp0(child->spec->service, scan->service) == 0) &&
            (scan->group == NULL || child_in_group(child, scan->group)) &&
-           access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL);
+           access_child(scan->token, BROOD__RULE__RIGHT__METRICS, child, NULL);
 }
 
 static bool scan_child(const struct child_record *child, void *data)

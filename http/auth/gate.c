@@ -154,11 +154,20 @@ static bool check_credentials(const struct request *request, const struct state 
 
 /* ------------------------------------------------------------------ may they */
 
+bool gate_is_preview(const struct request *request)
+{
+    bool dry_run = false;
+    return request->route->readers_may_try &&
+           !token_allows_anywhere(request->caller.rules, BROOD__RULE__RIGHT__DEPLOY) &&
+           target_flag(&request->target, "dry_run", &dry_run, &(struct fault){0}) && dry_run;
+}
+
 static bool check_scope(const struct request *request, const struct state *state,
                         struct fault *fault)
 {
     const Brood__Token *token = request->caller.rules;
-    Brood__Rule__Right right = (Brood__Rule__Right)request->route->right;
+    Brood__Rule__Right right = gate_is_preview(request) ? BROOD__RULE__RIGHT__READ
+                                                        : (Brood__Rule__Right)request->route->right;
     const char *name = request->arguments[0];
     if (token_allows_all(token, right)) return true;
     switch (request->route->scope) {
@@ -227,7 +236,9 @@ static bool check_route(const struct request *request, const struct state *state
     case RIGHT_READ:
     case RIGHT_OPERATE:
     case RIGHT_DEPLOY:
-    case RIGHT_ADMIN: break;
+    case RIGHT_ADMIN:
+    case RIGHT_METRICS:
+    case RIGHT_BACKUP: break;
     }
     if (kind == BROOD__TOKEN__KIND__USER) return check_scope(request, state, fault);
     g_autofree char *what =
@@ -273,8 +284,7 @@ Brood__Caller gate_caller(struct request *request)
 static bool is_audited(const struct request *request)
 {
     const struct route *route = request->route;
-    if (request->method == HTTP_GET)
-        return route->where == HERE_CAUGHT_UP && route->right == RIGHT_ADMIN;
+    if (request->method == HTTP_GET) return route->right == RIGHT_BACKUP;
     return !request->dry_run && route->right != RIGHT_READ &&
            (route->right != RIGHT_AGENT || request->method == HTTP_PUT);
 }

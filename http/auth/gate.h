@@ -36,6 +36,8 @@ void gate_enter(struct request *request);
 bool gate_refuse(struct request *request, const struct fault *fault);
 /* Is an admitted request still allowed? False after refusing it. */
 bool gate_check_again(struct request *request);
+/* Is this a dry run by a token that may deploy nothing, on a route that allows that? */
+bool gate_is_preview(const struct request *request);
 /* With the read lock held: sets caller.denial if what the path names is out of the token's scope in
  * this state, or a reader's token is revoked. So no handler shows what has been forbidden since the
  * request came. */

@@ -34,6 +34,11 @@ void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b);
  * freeing. */
 bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
                    struct fault *fault);
+/* The same for a plan whose reader may not learn anything about the stored values: neither success
+ * nor the differences from `stored` depend on their content or size. A value that is given for an
+ * existing secret counts as unchanged. The result must not be stored. */
+bool secrets_merge_blindly(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
+                           struct fault *fault);
 
 /* Makes the changes of secrets that lead from `from` to `to` in `spec` too. All three are stored
  * specs. A secret is left out if `spec` has a plain variable of its name. */

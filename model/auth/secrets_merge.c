@@ -44,8 +44,8 @@ static void drop_removed(Brood__ChildSpec *spec)
     spec->n_secrets = kept;
 }
 
-bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
-                   struct fault *fault)
+static bool merge_entries(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
+                          struct fault *fault)
 {
     struct json_path path = json_path_start("/secrets");
     if (stored != NULL) add_unmentioned(spec, stored);
@@ -57,7 +57,29 @@ bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint6
                                     "'%s' has no secret '%.64s' to keep: give its value",
                                     spec->name, entry->key);
     }
-    return spec_check_secrets(spec, fault);
+    return true;
+}
+
+bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
+                   struct fault *fault)
+{
+    return merge_entries(spec, stored, at_ms, fault) && spec_check_secrets(spec, fault);
+}
+
+bool secrets_merge_blindly(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
+                           struct fault *fault)
+{
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        Brood__Secret *given = spec->secrets[i]->value;
+        if (secrets_find(stored, spec->secrets[i]->key) != NULL) secret_set_value(given, NULL, 0);
+        /* A replica with an earlier spec may still have this secret, and is compared too. */
+        else if (given->value.len > 0) memset(given->value.data, 0, given->value.len);
+    }
+    if (!merge_entries(spec, stored, at_ms, fault)) return false;
+    /* Padding `env` up to the limit that it shares with the secrets would reveal their sizes. */
+    message_autofree Brood__ChildSpec *names = message_copy(&spec->base);
+    secrets_drop_values(names);
+    return spec_check_secrets(names, fault);
 }
 
 static bool has_variable(const Brood__ChildSpec *spec, const char *variable)

@@ -97,14 +97,23 @@ bool token_rule_takes_users(const Brood__Rule *rule)
            (rule->right == BROOD__RULE__RIGHT__ADMIN && strcmp(rule->scope, "all") != 0);
 }
 
+/* The two rights that stand outside the order of the others. */
+static bool is_single_purpose(Brood__Rule__Right right)
+{
+    return right == BROOD__RULE__RIGHT__METRICS || right == BROOD__RULE__RIGHT__BACKUP;
+}
+
 static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
 {
     if (!rule->has_right || rule->right < BROOD__RULE__RIGHT__READ ||
-        rule->right > BROOD__RULE__RIGHT__ADMIN)
-        return rule_fault(fault, i, "right", "must be read, operate, deploy or admin");
+        rule->right > BROOD__RULE__RIGHT__BACKUP)
+        return rule_fault(fault, i, "right",
+                          "must be read, operate, deploy, admin, metrics or backup");
     if (rule->scope == NULL || !scope_is_valid(rule->scope))
         return rule_fault(fault, i, "scope",
                           "must be all, supervisor:NAME, group:NAME or prefix:TEXT");
+    if (is_single_purpose(rule->right) && strcmp(rule->scope, "all") != 0)
+        return rule_fault(fault, i, "scope", "must be all for the rights metrics and backup");
     if (!token_rule_takes_users(rule) && rule->n_users > 0)
         return rule_fault(fault, i, "users", "limits only deploy, and admin for less than all");
     if (rule->n_users > LIMIT_RULE_USERS)
@@ -150,6 +159,14 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
 
 /* ------------------------------------------------------------------ rules */
 
+bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right)
+{
+    if (is_single_purpose(rule->right)) return rule->right == right;
+    if (right == BROOD__RULE__RIGHT__METRICS) right = BROOD__RULE__RIGHT__READ;
+    if (right == BROOD__RULE__RIGHT__BACKUP) right = BROOD__RULE__RIGHT__ADMIN;
+    return rule->right >= right;
+}
+
 static bool covers(const Brood__Rule *rule, const struct subject *subject)
 {
     const char *value;
@@ -176,7 +193,8 @@ bool token_allows(const Brood__Token *token, Brood__Rule__Right right,
 {
     if (token == NULL) return true;
     for (size_t i = 0; i < token->n_rules; i++)
-        if (token->rules[i]->right >= right && covers(token->rules[i], subject)) return true;
+        if (token_rule_grants(token->rules[i], right) && covers(token->rules[i], subject))
+            return true;
     return false;
 }
 
@@ -189,7 +207,7 @@ bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right)
 {
     if (token == NULL) return true;
     for (size_t i = 0; i < token->n_rules; i++)
-        if (token->rules[i]->right >= right) return true;
+        if (token_rule_grants(token->rules[i], right)) return true;
     return false;
 }
 
@@ -198,7 +216,7 @@ bool token_allows_user(const Brood__Token *token, const struct subject *subject,
     if (token_allows_all(token, BROOD__RULE__RIGHT__ADMIN)) return true;
     for (size_t i = 0; i < token->n_rules; i++) {
         const Brood__Rule *rule = token->rules[i];
-        if (rule->right >= BROOD__RULE__RIGHT__DEPLOY && covers(rule, subject) &&
+        if (token_rule_grants(rule, BROOD__RULE__RIGHT__DEPLOY) && covers(rule, subject) &&
             has_user(rule, user))
             return true;
     }

@@ -34,6 +34,9 @@ struct subject {
     size_t joined_count;
 };
 
+/* Is `right` the rule's own, or included in it? Never compare rights by their numbers. */
+bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right);
+
 /* In all of these a NULL token stands for a caller whom no rules limit. */
 bool token_allows(const Brood__Token *token, Brood__Rule__Right right,
                   const struct subject *subject);

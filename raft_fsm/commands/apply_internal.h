@@ -302,6 +302,9 @@ char *overlap_reason(const struct child_record *child);
 /* ---- manifest.c */
 bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result);
+/* The same. The caller of a preview cannot push files, so those of the manifest need not exist. */
+bool plan_manifest(const struct state *state, const Brood__ApplyManifest *command, bool is_preview,
+                   struct apply_result *result);
 void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result);
 
@@ -427,7 +430,8 @@ void rebalance_on_leave(struct state *state);
 bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault);
 
 /* secrets.c. If the command writes specs that have or had secrets, sets `*merged` to a copy with
- * the specs as they are to be stored, for message_free. All other code sees only that copy. */
+ * the specs as they are to be stored, for message_free. All other code sees only that copy.
+ * For a preview (access_is_preview), it uses secrets_merge_blindly. */
 bool command_merge_secrets(const struct state *state, const Brood__Command *command,
                            Brood__Command **merged, struct fault *fault);
 

@@ -21,6 +21,7 @@ struct checking {
     GHashTable *joining; /* supervisor → how many children it gains */
     size_t leaving;      /* children that its own supervisor loses */
     size_t new_children, new_services;
+    bool is_preview;
 };
 
 static int32_t count_of(const struct checking *checking, const char *name)
@@ -60,7 +61,7 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     if (!g_hash_table_add(checking->named, spec->name))
         return fault_set(fault, FAULT_INVALID, "/children", "a name comes twice");
     if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
-        !check_blobs_exist(state, spec, "/children", fault))
+        (!checking->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
         return false;
     if (!state_workload(state, spec->name, &old))
         return check_name_free(state, spec->name, "/children", fault);
@@ -600,8 +601,8 @@ static bool check_form(const struct checking *checking)
     return true;
 }
 
-bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
-                          struct apply_result *result)
+bool plan_manifest(const struct state *state, const Brood__ApplyManifest *command, bool is_preview,
+                   struct apply_result *result)
 {
     if (command->has_if_index && command->if_index < state->specs_index) {
         return fault_set(&result->fault, FAULT_PRECONDITION, "",
@@ -615,7 +616,8 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
     g_autoptr(GHashTable) named = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
-    struct checking checking = {state, command, result, rules, named, joining, .leaving = 0};
+    struct checking checking = {
+        state, command, result, rules, named, joining, .is_preview = is_preview};
     if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking))
         return false;
     find_omitted(&checking);
@@ -624,6 +626,12 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";
     return check_plan(state, command, result);
+}
+
+bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
+                          struct apply_result *result)
+{
+    return plan_manifest(state, command, false, result);
 }
 
 static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command)

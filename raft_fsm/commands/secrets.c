@@ -2,6 +2,7 @@
  * applying it, so that two writes at once cannot undo each other's secrets. */
 #include "model/auth/secrets.h"
 #include "base/message.h"
+#include "raft_fsm/access.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/workload.h"
@@ -46,10 +47,14 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
     if (!touches_secrets(state, requested, count)) return true;
     message_autofree Brood__Command *copy = message_copy(&command->base);
     Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
+    /* Only a token that could have the child print its secrets may test a guess. */
+    bool compares = !access_is_preview(state, command);
     for (size_t i = 0; i < count; i++) {
         const struct spec *stored = stored_spec(state, specs[i]);
         message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
-        if (secrets_merge(specs[i], own, state->at_ms, fault)) continue;
+        if (compares ? secrets_merge(specs[i], own, state->at_ms, fault)
+                     : secrets_merge_blindly(specs[i], own, state->at_ms, fault))
+            continue;
         /* Its position in the document is not known any more. */
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)
             g_strlcpy(fault->field, "/children", sizeof fault->field);

@@ -51,7 +51,7 @@ START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
                           g_str_has_prefix(path, "/v1/agents/"),
                       "%s", path);
         ck_assert_msg(route->scope != 0 &&
-                          (route->scope == SCOPE_NONE) == (route->right > RIGHT_ADMIN),
+                          (route->scope == SCOPE_NONE) == (route->right >= RIGHT_PUBLIC),
                       "%s", path);
         if (route->right == RIGHT_PUBLIC)
             ck_assert_msg(route->where == HERE && !g_str_has_prefix(path, "/v1/"), "%s", path);

@@ -49,11 +49,10 @@ class Receiver:
 def example_manifest(cluster, kind, options, **secrets):
     """An example adapted to this cluster, with the token that docs/monitoring.md describes."""
     name = f"notify-{kind}"
-    rules = [
-        {"right": "read", "scope": "all"},
-        {"right": "deploy", "scope": f"prefix:{name}-state"},
-    ]
-    token = cluster.api("POST", "/v1/tokens", {"name": name, "rules": rules}, (201,))["secret"]
+    rights = ("--read", "all", "--deploy", f"prefix:{name}-state", "--no-programs")
+    created = cluster.run("token", "create", name, *rights)
+    expect_equal(created.returncode, 0, f"token create: {created.stderr}")
+    token = created.stdout.strip()
     for user in ({}, {"user": "nobody"}):  # it may write a name, but no child of that name
         spec, headers = dict(user, command=["/bin/true"]), {"Authorization": f"Bearer {token}"}
         cluster.api("PUT", f"/v1/children/{name}-state", spec, (403,), headers=headers)

@@ -16,23 +16,26 @@ SPEC = {
     "cwd": "/",
     "placement": {"require": ["planet == mars"]},
 }
-CALLERS = ("none", "read", "operate", "elsewhere", "here", "admin", "own", "other")
+CALLERS = "none metrics backup read operate elsewhere here admin own other".split()
 # Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
 # `own` and `other` are nodes.
 ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
-    "read operate elsewhere here admin own other": "GET tokens/self, GET routes",
+    "metrics backup read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
         GET usage,
         GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
-        GET problems, GET targets/children, GET targets/agents""",
+        GET problems""",
+    "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
+    "metrics read operate admin": "GET /metrics",
+    "backup admin": "GET cluster/snapshot",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
         GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs""",
-    "read operate admin": "GET /metrics, GET blobs",
+    "read operate admin": "GET blobs",
     "elsewhere here admin": "PUT blobs/{sha256}",
     "operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
@@ -57,7 +60,7 @@ ALLOWED = {
         PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
         POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
-        GET cluster/snapshot, GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
+        GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
         DELETE blobs/{sha256}, GET blobs/{sha256}/content""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
@@ -135,6 +138,8 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
     deployment = cluster.apply(entries, supervisor="shop")["deployment"]
     callers = {
         "none": bearer(None),
+        "metrics": holder(cluster, "metrics", "metrics all"),
+        "backup": holder(cluster, "backup", "backup all"),
         "read": holder(cluster, "read", "read all"),
         "operate": holder(cluster, "operate", "operate all"),
         "elsewhere": holder(
@@ -213,6 +218,11 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
             )
             found[key] = [status(connection, key, caller) for caller in CALLERS]
             connection.close()
+    # A follower asks the leader for its revision, which this token could not do itself.
+    follower = connect(cluster.address(1 + leader % 3), 30)
+    saved = send_request(follower, "GET", "/v1/cluster/snapshot", None, callers["backup"])
+    follower.close()
+    expect_equal(saved.status, 200, "a backup from a follower")
     changes = [
         event
         for event in cluster.events(before, server=leader)
@@ -486,6 +496,60 @@ def check_services(cluster, shop):
     refused(cluster, shop, "POST", "/v1/services/till/rollback", {"revision": 2}, "'root'")
 
 
+def check_previews(cluster):
+    """A token that only reads gets plans within its scope, and learns nothing about secrets."""
+    reader = holder(cluster, "review", "read supervisor:lab")
+    safe = dict(SPEC, name="safe", user="root", secrets={"PIN": "7" * 30000})
+    cluster.apply([safe], supervisor="lab")
+    before = cluster.get("/v1/cluster").index
+
+    def manifest(**fields):
+        return {"supervisor": "lab", "children": [dict(safe, **fields)]}
+
+    def plan(who=reader, status=200, **fields):
+        found = cluster.api("POST", "/v1/apply?dry_run", manifest(**fields), status, headers=who)
+        return dict(found, index=None)
+
+    wrong = {"PIN": "1234"}
+    expect_equal(plan(secrets=wrong), plan(), "the plans for a wrong and a right guess")
+    expect("not compared" in plan()["plan"][0]["warnings"][-1], f"no warning: {plan()}")
+    expect(plan({}, secrets=wrong)["changed"], "an admin's plan misses a changed secret")
+    expect_equal(plan(cwd="/tmp")["plan_id"], plan({}, cwd="/tmp")["plan_id"], "the plan's id")
+    expect_equal(plan(secrets={"NEW": "x"})["plan"][0]["changes"], ["secrets"], "a new secret")
+    padded = {"secrets": {}, "env": {"A": "a" * 20000, "B": "b" * 20000}}
+    plan({}, 400, **padded)
+    plan(**padded)  # or the limit would reveal the secret's size
+    unpushed = [{"blob": "1" * 64, "to": "app"}]
+    expect_equal(plan(artifacts=unpushed)["plan"][0]["changes"], ["artifacts"], "a new file")
+
+    for query in ("", "?dry_run=false"):
+        refused(cluster, reader, "POST", "/v1/apply" + query, manifest(), "'deploy'")
+    for foreign in (
+        dict(manifest(name="ledger"), adopt=True),
+        dict(manifest(), supervisor="bank", adopt=True),
+        dict(manifest(name="x"), owner="git:bank", prune=True),
+        manifest(placement={"same_node_as": "ledger"}),
+    ):
+        refused(cluster, reader, "POST", "/v1/apply?dry_run", foreign, "'read'")
+    path = os.path.join(cluster.directory, "lab.json")
+    for fields, code in (({}, 0), ({"cwd": "/tmp"}, 1)):
+        with open(path, "w", encoding="ascii") as file:
+            json.dump(manifest(**fields), file)
+        done = cluster.run("--token", reader["Authorization"].split()[1], "diff", "-f", path)
+        expect_equal(done.returncode, code, f"exit code of diff: {done}")
+    caused = [event for event in cluster.events(before) if event["by"] == "token:review"]
+    expect_equal(caused, [], "what the previews have changed")
+
+
+def check_single_purposes(cluster):
+    """Runs after check_previews, which has stored a secret without a key."""
+    tokens = {}
+    for right in ("metrics", "backup"):
+        tokens[right] = bearer(cluster.run("token", "create", right, f"--{right}").stdout.strip())
+        refused(cluster, tokens[right], "POST", "/v1/apply?dry_run", {"children": []}, "'read'")
+    refused(cluster, tokens["backup"], "GET", "/v1/cluster/snapshot?plain_secrets", words="'admin'")
+
+
 def check_delegation(cluster):
     made = new_token(cluster, "lead", "admin prefix:shop-", ttl_ms=3600000)
     lead = bearer(made["secret"])
@@ -498,6 +562,9 @@ def check_delegation(cluster):
     new_token(cluster, "ci", "read prefix:shop-", by=lead, status=403)
     new_token(cluster, "wider", "read prefix:shop", by=lead, status=403)
     new_token(cluster, "mightier", "deploy prefix:shop-", users=["root"], by=lead, status=403)
+    for right in ("metrics", "backup"):
+        new_token(cluster, "shop-job", f"{right} all", by=lead, status=403)
+        new_token(cluster, "shop-job", f"{right} prefix:shop-", by=lead, status=400)
     new_token(cluster, "shop-node", kind="join", by=lead, status=403)
     expect_equal(
         {token["name"] for token in cluster.api("GET", "/v1/tokens", headers=lead)["items"]},
@@ -536,4 +603,6 @@ def a_token_for_one_scope_finds_no_way_out_of_it(cluster):
     check_idle_manifests(cluster, shop)
     check_keys(cluster, shop)
     check_services(cluster, shop)
+    check_previews(cluster)
+    check_single_purposes(cluster)
     check_delegation(cluster)
