@@ -33,6 +33,7 @@ http_libhttp_a_SOURCES = \
 	http/api/nodes.c \
 	http/api/problems.c http/api/problems.h \
 	http/api/runs.c \
+	http/api/secrets.c \
 	http/api/services.c http/api/services.h \
 	http/api/snapshot.c \
 	http/api/supervisors.c \

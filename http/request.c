@@ -10,6 +10,7 @@
 #include "model/auth/secrets.h"
 #include "model/json/json.h"
 #include "model/limits.h"
+#include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>
 
@@ -594,12 +595,25 @@ static bool may_write(struct request *request, const Brood__Command *command)
     return allowed || gate_refuse(request, &fault);
 }
 
-static void seal_secrets(const struct request *request, Brood__Command *command)
+/* False after responding with a problem. The state machine refuses a plain secret once a server has
+ * reported a key, so this only covers the moments before a new server's first report. */
+static bool seal_secrets(struct request *request, Brood__Command *command)
 {
     size_t count;
     Brood__ChildSpec **specs = secrets_specs_of(command, &count);
     for (size_t i = 0; i < count; i++)
         secret_keys_seal(request->thread->server->options.secret_keys, specs[i]);
+    if (!secrets_any_plain(command)) return true;
+    const Brood__ServerRecord *unknown =
+        state_server_with_unknown_keys(shared_state_read(request->thread->plane->state),
+                                       request->thread->server->options.server_id);
+    uint64_t id = unknown != NULL ? unknown->id : 0;
+    shared_state_done(request->thread->plane->state);
+    return id == 0 ||
+           response_problem(request, FAULT_UNAVAILABLE, "",
+                            "the leader has no secrets key, and server %" G_GUINT64_FORMAT
+                            " has not yet reported whether it has one",
+                            id);
 }
 
 static void try_write(struct request *request, const Brood__Command *command)
@@ -633,7 +647,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     command->idempotency_key = key;
     command->has_received_revision = request->idempotency_key != NULL;
     command->received_revision = request->taken_revision;
-    seal_secrets(request, command);
+    if (!seal_secrets(request, command)) return;
     if (request->dry_run) {
         try_write(request, command);
     } else {

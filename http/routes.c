@@ -184,6 +184,8 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get,
           .parameters = {"plain_secrets"}),
 
+    ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, .where = ON_LEADER, .handle = secrets_reseal),
+
     ROUTE(GET, "/v1/problems", READ, EACH, .where = ON_LEADER_OR_STALE, .leader_knows_more = true,
           .handle = problems_list),
     ROUTE(GET, "/v1/targets/children", METRICS, EACH, .where = ON_LEADER_OR_STALE,

@@ -61,6 +61,7 @@ static void apply_kind(struct state *state, const Brood__Command *command,
     case KIND(DELETE_NAME): apply_delete_name(state, command->delete_name, result); return;
     case KIND(EXPIRE_NAMES): apply_expire_names(state, command->expire_names, result); return;
     case KIND(REBALANCE): apply_rebalance(state, command->rebalance, result); return;
+    case KIND(RESEAL_SECRETS): apply_reseal_secrets(state, command->reseal_secrets, result); return;
     case KIND(BEGIN_ERA): apply_begin_era(state, command->begin_era, result); return;
     case KIND(SETTLE_ERA): apply_settle_era(state, command->settle_era, result); return;
     /* A newer server's command, or none: refused alike everywhere. */
@@ -181,6 +182,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     message_autofree Brood__Command *merged = NULL;
     if (command_merge_secrets(state, command, &merged, &result->fault))
         apply_kind(state, merged != NULL ? merged : command, result);
+    if (result->fault.code == FAULT_NONE) command_note_secrets_keys(state, command);
     /* What merely follows from an agent's report is not that node's doing. */
     if (command->kind_case != KIND(DEPLOYMENT_REQUEST) &&
         command->kind_case != KIND(SERVICE_REQUEST))
@@ -241,6 +243,7 @@ void state_try(const struct state *state, const Brood__Command *command,
     case KIND(DELETE_BLOB): check_delete_blob(state, command->delete_blob, result); return;
     case KIND(PUT_NAME): check_put_name(state, command->put_name, result); return;
     case KIND(DELETE_NAME): check_delete_name(state, command->delete_name, result); return;
+    case KIND(RESEAL_SECRETS): check_reseal_secrets(state, command->reseal_secrets, result); return;
     case KIND(REBALANCE): return; /* nothing stands against it */
     default:
         fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command cannot be tried");

@@ -21,6 +21,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/records.c raft_fsm/records.h \
 	raft_fsm/runs.c raft_fsm/runs.h \
 	raft_fsm/schedules.c raft_fsm/schedules.h \
+	raft_fsm/sealed_secrets.c raft_fsm/sealed_secrets.h \
 	raft_fsm/state.c raft_fsm/state.h \
 	raft_fsm/state_internal.h \
 	raft_fsm/state_servers.c \
@@ -43,6 +44,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/overlap.c \
 	raft_fsm/commands/prefetch.c \
 	raft_fsm/commands/rebalance.c \
+	raft_fsm/commands/reseal.c \
 	raft_fsm/commands/restarts.c \
 	raft_fsm/commands/same_node_as.c \
 	raft_fsm/commands/schedules.c \

@@ -75,6 +75,7 @@ struct state *state_new(void)
     state->format = STATE_FORMAT_OLDEST;
     state->servers = g_ptr_array_new_with_free_func(message_free);
     state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    state->secrets_keys = g_new0(char *, 1);
     state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);
     g_queue_init(&state->idempotency_order);
     state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
@@ -130,6 +131,7 @@ void state_free(struct state *state)
     message_free(state->terms);
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);
+    g_strfreev(state->secrets_keys);
     g_hash_table_unref(state->idempotency);
     for (GList *link = state->idempotency_order.head, *next = NULL; link != NULL; link = next) {
         next = link->next;

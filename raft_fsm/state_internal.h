@@ -141,6 +141,7 @@ struct state {
     struct events *events;
     struct string_cache *strings; /* of children and events */
     struct tokens *tokens;
+    char **secrets_keys;         /* see state_secrets_keys */
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
     uint32_t format;
@@ -213,6 +214,8 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
 void state_load_supervisor(struct state *state, struct supervisor_record *supervisor);
 void state_load_server(struct state *state, const Brood__ServerRecord *server);
 void state_load_removed_server(struct state *state, uint64_t id);
+/* Adds the id to state_secrets_keys, unless it is there or NULL. */
+void state_note_secrets_key(struct state *state, const char *key);
 /* Adds or refreshes a key, and evicts the oldest ones. Takes ownership of the record, whose
  * `revision` and `at_ms` are those of this use. */
 void state_remember_key(struct state *state, struct idempotency *record);

@@ -33,6 +33,7 @@ Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server)
     if (server->replaces != 0) MESSAGE_SET(copy, replaces, server->replaces);
     copy->version = g_strdup(server->version);
     if (server->format != 0) MESSAGE_SET(copy, format, server->format);
+    STRINGS_SET(copy, secrets_keys, server->secrets_keys, server->n_secrets_keys);
     return copy;
 }
 

@@ -4,6 +4,7 @@
 #include "base/threads/background.h"
 #include "controlplane/decide/bootstrap.h"
 #include "raft_fsm/format.h"
+#include "raft_fsm/sealed_secrets.h"
 #include "raft_fsm/tokens.h"
 #include "server/cluster_client.h"
 
@@ -21,6 +22,7 @@ struct removal_watch {
     const struct server_tokens *tokens;
     uint64_t id;
     const char *version;
+    char **secrets_keys;    /* their ids */
     char **addresses;       /* known at the start; queried in addition to those in the state */
     unsigned release_pause; /* ticks until the release may be reported again */
     unsigned poll_pause;    /* ticks until the leader polls the other servers again */
@@ -66,12 +68,20 @@ static void query_others(struct removal_watch *watch, char **addresses)
     }
 }
 
+static bool is_reported(const struct removal_watch *watch, const Brood__ServerRecord *self)
+{
+    return self->format == STATE_FORMAT && g_strcmp0(self->version, watch->version) == 0 &&
+           server_has_same_keys(self, watch->secrets_keys, g_strv_length(watch->secrets_keys));
+}
+
 static void report_release(struct removal_watch *watch, const char *leader)
 {
     Brood__ServerRelease release = BROOD__SERVER_RELEASE__INIT;
     release.version = (char *)watch->version;
     release.has_format = true;
     release.format = STATE_FORMAT;
+    release.secrets_keys = watch->secrets_keys;
+    release.n_secrets_keys = g_strv_length(watch->secrets_keys);
     watch->release_pause = RELEASE_PAUSE_TICKS;
     cluster_client_report_release(&watch->client, leader, watch->id, &release);
 }
@@ -99,8 +109,7 @@ static void on_tick(void *data)
     const Brood__ServerRecord *self = state_find_server(state, watch->id);
     bool first_token = watch->tokens->admin_hash[0] != '\0' && !state_tokens_bootstrapped(state);
     bool member = self != NULL && !self->leaving;
-    bool new_release = self != NULL && (self->format != STATE_FORMAT ||
-                                        g_strcmp0(self->version, watch->version) != 0);
+    bool new_release = self != NULL && !is_reported(watch, self);
     /* Without a leader nothing is known to be committed, and the state may be empty. */
     if (state_settings(state).cluster_id[0] != '\0') {
         g_free(watch->cluster_id);
@@ -139,13 +148,14 @@ static void *run(void *client)
 static void watch_free(struct removal_watch *watch)
 {
     g_strfreev(watch->addresses);
+    g_strfreev(watch->secrets_keys);
     g_free(watch->cluster_id);
     g_free(watch);
 }
 
 struct removal_watch *removal_watch_open(struct server *server, struct server_identity *identity,
                                          const struct server_tokens *tokens, const char *version,
-                                         GError **error)
+                                         const struct secret_keys *keys, GError **error)
 {
     struct removal_watch *watch = g_new(struct removal_watch, 1);
     *watch = (struct removal_watch){.client = {.tick = on_tick,
@@ -160,6 +170,7 @@ struct removal_watch *removal_watch_open(struct server *server, struct server_id
                                     .tokens = tokens,
                                     .id = identity->self->id,
                                     .version = version,
+                                    .secrets_keys = secret_keys_ids(keys),
                                     .addresses = server_identity_other_addresses(identity),
                                     .cluster_id = g_strdup(identity->self->cluster_id)};
     if (cluster_client_open(&watch->client, error)) {

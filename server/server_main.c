@@ -222,8 +222,8 @@ static int open_and_serve(struct run *run, GError **error)
     brood_notify("STATUS=takes part in its cluster");
     g_message("server %" G_GUINT64_FORMAT " serves %s://%s", run->options.id,
               tls_scheme(run->https), run->config->http);
-    run->removal_watch =
-        removal_watch_open(run->server, run->identity, &run->tokens, PACKAGE_VERSION, error);
+    run->removal_watch = removal_watch_open(run->server, run->identity, &run->tokens,
+                                            PACKAGE_VERSION, run->config->secret_keys, error);
     return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
 }
 

@@ -1,4 +1,5 @@
-/* secret: list, set and remove the secrets of services and children; make a sealing key. */
+/* secret: list, set and remove the secrets of services and children; make a sealing key, and
+ * re-seal all secrets with it. */
 #include "base/files/new_file.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
@@ -183,4 +184,103 @@ const struct command secret_key_command = {
     .arguments = {1, 1},
     .api = API_NONE,
     .run = run_secret_key,
+};
+
+static struct {
+    bool dry_run;
+} options;
+
+static const struct cli_option reseal_options[] = {
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Only list what uses which key"},
+    {0},
+};
+
+static void cell_sealing_key(struct table *table, const cJSON *use)
+{
+    table_add(table, json_string_or(use, "key", "(plain)"));
+}
+
+static void cell_users(struct table *table, const cJSON *use)
+{
+    const cJSON *names = json_member(use, "names"), *name = NULL;
+    g_autoptr(GString) text = g_string_new(NULL);
+    cJSON_ArrayForEach(name, names)
+        g_string_append_printf(text, "%s%s", text->len > 0 ? ", " : "", cJSON_GetStringValue(name));
+    double more = json_number(use, "name_count") - cJSON_GetArraySize(names);
+    if (more > 0) g_string_append_printf(text, " and %.0f more", more);
+    table_add(table, text->str);
+}
+
+static const struct column key_use_columns[] = {
+    {"KEY", NULL, cell_sealing_key},
+    {"SECRETS", "secrets", cell_text},
+    {"USED BY", NULL, cell_users},
+    {0},
+};
+
+/* How many secrets of a ResealResponse are not sealed with the servers' first key. */
+static double count_remaining(const cJSON *response)
+{
+    const char *key = json_string(response, "key");
+    const cJSON *use = NULL;
+    double count = 0;
+    cJSON_ArrayForEach(use,
+                       json_member(response, "uses")) if (key == NULL || !json_is(use, "key", key))
+        count += json_number(use, "secrets");
+    return count;
+}
+
+static int report_reseal(struct api_response *response)
+{
+    const char *key = json_string(response->json, "key");
+    const cJSON *uses = json_member(response->json, "uses");
+    bool is_json = global_options.output == OUTPUT_JSON;
+    if (is_json) puts(g_strchomp(response->body));
+    else if (cJSON_GetArraySize(uses) > 0) show_table(columns_table(key_use_columns, uses));
+    if (json_true(response->json, "complete")) {
+        if (!is_json && cJSON_GetArraySize(uses) == 0) puts("The cluster stores no secrets.");
+        else if (!is_json) printf("All secrets are sealed with the key %s.\n", key);
+        if (!is_json)
+            puts("Earlier backups, and the servers' logs and snapshots until they are replaced,\n"
+                 "still hold secrets as they were stored before.");
+        return EXIT_DONE;
+    }
+    if (key == NULL)
+        return command_fail(EXIT_FAILED, "the servers have no key: give them --secrets-key-file");
+    return command_fail(EXIT_FAILED, "secrets that are not sealed with the key %s: %.0f%s", key,
+                        count_remaining(response->json),
+                        options.dry_run ? ""
+                                        : "; the leader cannot open them: add their keys to "
+                                          "--secrets-key-file on all servers");
+}
+
+/* One request re-seals as much as fits into a log entry, so it is repeated while it makes progress.
+ */
+static int run_secret_reseal(const struct invocation *call)
+{
+    const struct api_request request = {.method = "POST",
+                                        .path = options.dry_run ? "/v1/secrets/reseal?dry_run"
+                                                                : "/v1/secrets/reseal"};
+    for (double before = G_MAXDOUBLE;;) {
+        g_auto(api_response) response = {0};
+        if (!api_send(call->api, &request, &response)) return api_fail(&response);
+        double remaining = count_remaining(response.json);
+        if (options.dry_run || remaining == 0 || remaining >= before)
+            return report_reseal(&response);
+        before = remaining;
+    }
+}
+
+const struct command secret_reseal_command = {
+    .name = "secret reseal",
+    .summary = "Seal all secrets with the servers' first key",
+    .usage = "[OPTION...]",
+    .description =
+        "Seals all stored secrets with the first key of the servers' --secrets-key-file,\n"
+        "including those of earlier generations and of deployments. No child is\n"
+        "restarted. Lists what uses which key, and exits with 0 only if the cluster's\n"
+        "state needs no other key. Earlier backups still need their keys.\n\n"
+        "  brood secret reseal",
+    .options = {reseal_options},
+    .run = run_secret_reseal,
 };

@@ -53,6 +53,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_CHILD_REQUEST:
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_PUT_MEMBER:
+    case BROOD__COMMAND__KIND_RESEAL_SECRETS:
     case BROOD__COMMAND__KIND_REBALANCE:
     case BROOD__COMMAND__KIND__NOT_SET:
     default: return level == DISK_ENOUGH;

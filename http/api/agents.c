@@ -3,6 +3,7 @@
 #include "base/message.h"
 #include "controlplane/decide/agent_responses.h"
 #include "http/api/handlers.h"
+#include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
@@ -13,6 +14,7 @@
 #include "model/message_check.h"
 #include "model/spec/constraint.h"
 #include "model/spec/spec.h"
+#include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>
 
@@ -149,6 +151,25 @@ bool agents_assignments_interest(struct request *request, struct waiter_interest
     return true;
 }
 
+/* Whether a secret is still sealed, and another server leads that has its key. */
+static bool leader_opens_more(struct request *request, const Brood__Assignments *response)
+{
+    const struct server_status *status = http_thread_status(request->thread);
+    bool found = false;
+    if (status->leads || request->forwarded) return false;
+    for (size_t i = 0; !found && i < response->n_assignments; i++) {
+        const Brood__ChildSpec *spec = response->assignments[i]->spec;
+        for (size_t k = 0; !found && k < spec->n_secrets; k++) {
+            const char *key = spec->secrets[k]->value->sealed_with;
+            if (key == NULL) continue;
+            const struct state *state = shared_state_read(request->thread->plane->state);
+            found = server_has_key(state_find_server(state, status->leader_id), key);
+            shared_state_done(request->thread->plane->state);
+        }
+    }
+    return found;
+}
+
 /* The only response of the API that has the values of secrets. */
 static void respond_with_secrets(struct request *request, Brood__Assignments *response)
 {
@@ -156,6 +177,10 @@ static void respond_with_secrets(struct request *request, Brood__Assignments *re
     size_t size = 0;
     for (size_t i = 0; i < response->n_assignments; i++)
         secret_keys_open(keys, response->assignments[i]->spec);
+    if (leader_opens_more(request, response)) {
+        request_clear_data(request); /* that of hold_assignments */
+        if (forward_unless_leader(request)) return;
+    }
     char *text = json_encode_for_agent(&response->base, &size);
     response_json(request, MHD_HTTP_OK, text, size);
 }

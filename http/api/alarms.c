@@ -10,6 +10,7 @@
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/schedules.h"
+#include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>
 #include <time.h>
@@ -43,6 +44,10 @@ static const struct {
      "correct the files that are named: the agent reads them by itself"},
     {"insecure", "give the cluster certificates: brood tls --help"},
     {"credentials_refused", "correct the files that are named: the server reads them by itself"},
+    {"secrets_key_missing",
+     "restart it with that key in --secrets-key-file; if no secret needs the key any more: "
+     "brood secret reseal"},
+    {"secrets_keys_differ", "give all servers the same --secrets-key-file, and restart them"},
     {"blobs_missing", "make room on its disk, or push the files again: brood blobs --missing"},
     {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
     {"no_leader", "start the other servers: most of them must reach each other"},
@@ -145,6 +150,33 @@ static void of_other_servers(const struct alarms *alarms)
         raise_alarm(&of_peer, "server_unreachable",
                     "server %" G_GUINT64_FORMAT " (%s) does not answer%s%s", peers[i].id,
                     peers[i].role, peers[i].refusal[0] != '\0' ? ": " : "", peers[i].refusal);
+    }
+}
+
+static void of_secrets_keys(const struct alarms *alarms, const struct state *state)
+{
+    const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
+
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (!server_keys_are_known(server)) continue;
+        struct alarms of_server = *alarms;
+        of_server.server = server->id;
+        const char *missing = state_key_missing_on(state, server);
+        g_autofree char *keys = server_describe_keys(server);
+        if (missing != NULL) {
+            raise_alarm(&of_server, "secrets_key_missing",
+                        "server %" G_GUINT64_FORMAT
+                        " has %s, but secrets were sealed with the key %s",
+                        server->id, keys, missing);
+        } else if (usual != NULL &&
+                   !server_has_same_keys(server, usual->secrets_keys, usual->n_secrets_keys)) {
+            g_autofree char *usual_keys = server_describe_keys(usual);
+            raise_alarm(&of_server, "secrets_keys_differ",
+                        "server %" G_GUINT64_FORMAT " has %s, but server %" G_GUINT64_FORMAT
+                        " has %s",
+                        server->id, keys, usual->id, usual_keys);
+        }
     }
 }
 
@@ -320,6 +352,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     of_this_server(&own, status);
     of_foreign_agents(&own, true);
     if (status->leads) of_other_servers(&alarms);
+    if (status->leads) of_secrets_keys(&alarms, state);
     if (status->leads && status->moves_held_ms > 0) {
         raise_alarm(&alarms, "moves_held",
                     "more than half of the nodes were lost at once: moves are held for another "

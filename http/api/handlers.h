@@ -47,6 +47,8 @@ route_interest nodes_interest, node_interest;
 route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,
     cluster_add_server, cluster_put_release, cluster_remove_server;
 route_interest cluster_interest;
+/* secrets.c */
+route_handler secrets_reseal;
 /* blobs.c, and http/blobs/ */
 route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blobs_copy,
     agents_blob;

@@ -67,6 +67,15 @@ void secret_keys_free(struct secret_keys *keys)
     g_free(keys);
 }
 
+char **secret_keys_ids(const struct secret_keys *keys)
+{
+    size_t count = keys != NULL ? keys->count : 0;
+    char **ids = g_new0(char *, count + 1);
+    for (size_t i = 0; i < count; i++)
+        ids[i] = g_strdup(keys->keys[i].id);
+    return ids;
+}
+
 /* The variable's name is authenticated, so a value cannot be moved to another variable. */
 static void seal_entry(const struct key *key, Brood__SecretEntry *entry)
 {
@@ -109,12 +118,23 @@ static bool open_entry(const struct key *key, Brood__SecretEntry *entry)
     return true;
 }
 
+static bool make_plain(const struct secret_keys *keys, Brood__SecretEntry *entry)
+{
+    bool opened = entry->value->sealed_with == NULL;
+    for (size_t i = 0; !opened && keys != NULL && i < keys->count; i++)
+        opened = open_entry(&keys->keys[i], entry);
+    return opened;
+}
+
 void secret_keys_open(const struct secret_keys *keys, Brood__ChildSpec *spec)
 {
-    for (size_t i = 0; i < spec->n_secrets; i++) {
-        bool opened = spec->secrets[i]->value->sealed_with == NULL;
-        for (size_t k = 0; !opened && keys != NULL && k < keys->count; k++)
-            opened = open_entry(&keys->keys[k], spec->secrets[i]);
-        if (!opened) secret_set_value(spec->secrets[i]->value, NULL, 0);
-    }
+    for (size_t i = 0; i < spec->n_secrets; i++)
+        if (!make_plain(keys, spec->secrets[i])) secret_set_value(spec->secrets[i]->value, NULL, 0);
+}
+
+bool secret_keys_reseal(const struct secret_keys *keys, Brood__SecretEntry *entry)
+{
+    if (!entry->value->has_value || !make_plain(keys, entry)) return false;
+    seal_entry(&keys->keys[0], entry);
+    return true;
 }

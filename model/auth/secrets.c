@@ -28,6 +28,17 @@ void secret_set_value(Brood__Secret *secret, void *bytes, size_t size)
     secret->value = (ProtobufCBinaryData){.len = size, .data = bytes};
 }
 
+char *secret_digest(const Brood__SecretEntry *entry)
+{
+    const Brood__Secret *secret = entry->value;
+    const char *key = secret->sealed_with != NULL ? secret->sealed_with : "";
+    g_autoptr(GChecksum) sum = g_checksum_new(G_CHECKSUM_SHA256);
+    g_checksum_update(sum, (const guchar *)entry->key, (gssize)strlen(entry->key) + 1);
+    g_checksum_update(sum, (const guchar *)key, (gssize)strlen(key) + 1);
+    g_checksum_update(sum, secret->value.data, (gssize)secret->value.len);
+    return g_strdup(g_checksum_get_string(sum));
+}
+
 const Brood__Secret *secrets_find(const Brood__ChildSpec *spec, const char *variable)
 {
     for (size_t i = 0; spec != NULL && i < spec->n_secrets; i++)
@@ -72,4 +83,14 @@ Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count
         return &command->service_request->spec;
     default: *count = 0; return NULL;
     }
+}
+
+bool secrets_any_plain(const Brood__Command *command)
+{
+    size_t count;
+    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    for (size_t i = 0; i < count; i++)
+        for (size_t k = 0; k < specs[i]->n_secrets; k++)
+            if (secret_is_plain(specs[i]->secrets[k]->value)) return true;
+    return false;
 }

@@ -19,6 +19,9 @@ size_t secret_size(const Brood__Secret *secret);
 char *secret_text(const Brood__Secret *secret);
 /* Takes ownership of `bytes`; NULL drops the value. */
 void secret_set_value(Brood__Secret *secret, void *bytes, size_t size);
+/* Identifies a stored secret by its variable, its key and its stored bytes: a SHA-256 in hex, for
+ * g_free. */
+char *secret_digest(const Brood__SecretEntry *entry);
 
 /* Borrowed; NULL if there is none, or `spec` is NULL. */
 const Brood__Secret *secrets_find(const Brood__ChildSpec *spec, const char *variable);
@@ -47,5 +50,7 @@ void secrets_follow(Brood__ChildSpec *spec, const Brood__ChildSpec *from,
 
 /* The specs that a command writes; borrowed. */
 Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count);
+/* Whether one of them has a value that is not sealed. */
+bool secrets_any_plain(const Brood__Command *command);
 
 #endif

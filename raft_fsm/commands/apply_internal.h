@@ -431,9 +431,18 @@ bool check_condition(const Brood__Condition *condition, uint64_t modify_index, s
 
 /* secrets.c. If the command writes specs that have or had secrets, sets `*merged` to a copy with
  * the specs as they are to be stored, for message_free. All other code sees only that copy.
- * For a preview (access_is_preview), it uses secrets_merge_blindly. */
+ * Refuses a plain value once the cluster has a key. For a preview (access_is_preview), it uses
+ * secrets_merge_blindly. */
 bool command_merge_secrets(const struct state *state, const Brood__Command *command,
                            Brood__Command **merged, struct fault *fault);
+/* Records the keys that have sealed the secrets of a command that was applied. */
+void command_note_secrets_keys(struct state *state, const Brood__Command *command);
+
+/* ---- reseal.c */
+bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets *command,
+                          struct apply_result *result);
+void apply_reseal_secrets(struct state *state, const Brood__ResealSecrets *command,
+                          struct apply_result *result);
 
 /* ---- lease_settings.c */
 

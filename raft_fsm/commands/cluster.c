@@ -2,6 +2,7 @@
  * list of servers: see controlplane/decide/membership.h. */
 #include "model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/sealed_secrets.h"
 
 /* The server with this address, ignoring the one that is being replaced. */
 static const Brood__ServerRecord *find_by_address(const struct state *state, uint64_t replaces,
@@ -111,6 +112,10 @@ bool check_put_server_release(const struct state *state, const Brood__PutServerR
         return fault_set(&result->fault, FAULT_NOT_FOUND, "",
                          "there is no server %" G_GUINT64_FORMAT, command->id);
     }
+    if (command->release->n_secrets_keys > LIMIT_SECRET_KEYS) {
+        return fault_set(&result->fault, FAULT_INVALID, "/secrets_keys",
+                         "a server has at most %d secrets keys", LIMIT_SECRET_KEYS);
+    }
     if (command->release->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
                          "this cluster uses format %u, and this release understands %u at most: "
@@ -125,12 +130,15 @@ void apply_put_server_release(struct state *state, const Brood__PutServerRelease
 {
     if (!check_put_server_release(state, command, result)) return;
     Brood__ServerRecord next = *state_find_server(state, command->id);
-    if (next.format == command->release->format &&
-        g_strcmp0(next.version, command->release->version) == 0) {
+    const Brood__ServerRelease *release = command->release;
+    if (next.format == release->format && g_strcmp0(next.version, release->version) == 0 &&
+        server_has_same_keys(&next, release->secrets_keys, release->n_secrets_keys)) {
         return;
     }
-    next.version = command->release->version;
-    next.format = command->release->format;
+    next.version = release->version;
+    next.format = release->format;
+    next.secrets_keys = release->secrets_keys;
+    next.n_secrets_keys = release->n_secrets_keys;
     state_put_server(state, &next, "release");
     result->changed = true;
 }

@@ -224,6 +224,66 @@ GArray *history_list(const struct generation *newest)
     return list;
 }
 
+/* Makes the item lead from `newer` to `spec`; with a NULL `newer` it holds all of `spec`. `deltas`
+ * owns the bytes. */
+static void set_item_spec(Brood__History__Item *item, const struct spec *newer, struct spec *spec,
+                          GPtrArray *deltas)
+{
+    item->has_has_plain_secrets = item->has_plain_secrets = spec->has_plain_secrets;
+    item->delta = (ProtobufCBinaryData){spec->size, spec->packed};
+    if (newer == NULL) return;
+    GByteArray *delta = delta_make(newer->packed, newer->size, spec->packed, spec->size);
+    g_ptr_array_add(deltas, delta);
+    item->delta = (ProtobufCBinaryData){delta->len, delta->data};
+}
+
+/* The history of `newest` with the specs of `list`. Items that are damaged are dropped. */
+static struct history *history_with_specs(const struct generation *newest, const GArray *list)
+{
+    g_autoptr(GPtrArray) deltas =
+        g_ptr_array_new_with_free_func((GDestroyNotify)g_byte_array_unref);
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__History message = unpack(newest->lineage.history, &arena);
+    const struct generation *newer = &g_array_index(list, struct generation, 0);
+    for (size_t i = 0; i < message.n_items; i++) {
+        const struct generation *older = history_find(list, newer->number - 1);
+        if (older == NULL) {
+            message.n_items = i;
+            break;
+        }
+        set_item_spec(message.items[i], newer->spec, older->spec, deltas);
+        newer = older;
+    }
+    const struct generation *good =
+        message.last_good != NULL ? history_find(list, message.last_good->number) : NULL;
+    if (good != NULL) set_item_spec(message.last_good, NULL, good->spec, deltas);
+    else message.last_good = NULL;
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&message.base, &size);
+    arena_end(&arena);
+    return history_new(packed, size);
+}
+
+struct history *history_map(const struct generation *newest, spec_mapper map, void *data)
+{
+    struct history *old = newest->lineage.history;
+    if (old == NULL) return NULL;
+    g_autoptr(GArray) list = history_list(newest);
+    bool replaced = false;
+    for (guint i = 0; i < list->len; i++) {
+        struct generation *generation = &g_array_index(list, struct generation, i);
+        struct spec *next = spec_ref(map(generation->spec, data));
+        replaced = replaced || next != generation->spec;
+        spec_unref(generation->spec);
+        generation->spec = next;
+    }
+    if (!replaced) return history_ref(old);
+    struct history *history = history_with_specs(newest, list);
+    if (history != NULL && old->blobs != NULL) history->blobs = g_array_ref(old->blobs);
+    return history;
+}
+
 const struct generation *history_find(const GArray *list, uint64_t number)
 {
     for (guint i = 0; i < list->len; i++)

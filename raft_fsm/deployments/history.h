@@ -39,6 +39,12 @@ struct generation service_generation(const struct service_record *service);
 struct history *history_extend(const struct generation *newest, const struct spec *next);
 /* Fills `blobs` of a history that history_new has made. */
 void history_find_blobs(const struct generation *newest);
+/* Returns the spec that takes the place of `spec`, or `spec` itself. The result is borrowed, and
+ * names the same blobs. */
+typedef struct spec *(*spec_mapper)(struct spec *spec, void *data);
+/* The history of `newest` once `map` has replaced the spec of every generation, that of `newest`
+ * included. A new reference, to the same history if no spec is replaced; or NULL. */
+struct history *history_map(const struct generation *newest, spec_mapper map, void *data);
 
 /* struct generation: `newest`, then those that are kept, newest first. Their numbers may have a
  * gap before the last. The caller unrefs the array, which owns the specs. */

@@ -168,6 +168,8 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
     header->n_removed_servers = state->removed_servers->len;
     header->removed_servers =
         g_memdup2(state->removed_servers->data, state->removed_servers->len * sizeof(uint64_t));
+    header->secrets_keys = g_strdupv(state->secrets_keys);
+    header->n_secrets_keys = g_strv_length(state->secrets_keys);
     keep_era(snapshot, state);
 }
 
@@ -277,6 +279,7 @@ void snapshot_free(struct snapshot *snapshot)
     g_ptr_array_unref(snapshot->strays);
     g_free(snapshot->header.cluster_id);
     g_free(snapshot->header.removed_servers);
+    g_strfreev(snapshot->header.secrets_keys);
     g_free(snapshot);
 }
 
