@@ -2914,6 +2914,27 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/secrets/reseal:
+    post:
+      operationId: resealSecrets
+      tags: ["cluster"]
+      summary: "Seal all stored secrets with the servers’ first key"
+      description: "Covers the specs of children and services, their earlier generations, and deployments. No generation changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot open stays as it is. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports what uses which key."
+      parameters:
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+      responses:
+        "200":
+          description: "The keys that are in use afterwards"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ResealResponse"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/transfer:
     post:
       operationId: transferLeadership
@@ -3908,7 +3929,7 @@ components:
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
         servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent’s new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about it"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that it is about"}, "node": {"type": "string", "nullable": true, "description": "The node that it is about"}}}}
+        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent’s new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server’s), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about it"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that it is about"}, "node": {"type": "string", "nullable": true, "description": "The node that it is about"}}}}
         warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "Always null, like `server` and `node`"}, "server": {"type": "integer", "format": "int64", "nullable": true}, "node": {"type": "string", "nullable": true}}}}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "required": ["duration_ms", "ends_at"], "properties": {"duration_ms": {"type": "integer", "format": "int64"}, "ends_at": {"type": "string", "format": "date-time"}}}
@@ -4020,6 +4041,22 @@ components:
       properties:
         version: {"type": "string", "description": "Such as 0.1.0"}
         format: {"type": "integer", "format": "int64", "description": "The newest format that it supports"}
+        secrets_keys: {"type": "array", "items": {"type": "string"}, "description": "The ids of the keys in its `--secrets-key-file`, in that order"}
+    ResealResponse:
+      type: object
+      required: ["key", "complete", "uses"]
+      properties:
+        key: {"type": "string", "nullable": true, "description": "The id of the key that seals; null if the servers have no key"}
+        complete: {"type": "boolean", "description": "No stored secret is plain or needs another key"}
+        uses: {"type": "array", "items": {"$ref": "#/components/schemas/SecretsKeyUse"}}
+    SecretsKeyUse:
+      type: object
+      required: ["key", "secrets", "names", "name_count"]
+      properties:
+        key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are plain"}
+        secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value"}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any generation or deployment"}
+        name_count: {"type": "integer", "format": "int64", "description": "How many there are in all"}
     ServerRequest:
       type: object
       required: ["id", "raft", "http"]

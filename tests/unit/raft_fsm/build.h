@@ -12,6 +12,7 @@ Suite *suite_artifacts(void);
 Suite *suite_manifest(void);
 Suite *suite_rollout(void);
 Suite *suite_runs(void);
+Suite *suite_sealed_secrets(void);
 Suite *suite_services(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);

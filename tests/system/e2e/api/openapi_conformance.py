@@ -25,6 +25,7 @@ NOT_PROVOKED = {
     (204, "a recovery from a copy that lacks a witness"): "confirmNodeDead",
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
+    (409, "servers with different secrets keys"): "resealSecrets",
     (410, "more events than are kept"): "streamEvents",
     (
         429,
@@ -42,6 +43,10 @@ def service_manifest(version, **update):
 
 def furnish(api, cluster):
     """Creates what the examples speak of, and gives them the ids that the server has chosen."""
+    wait_until(
+        "each server has reported its release",
+        lambda: all(server["version"] for server in cluster.api("GET", "/v1/cluster")["servers"]),
+    )
     blob = api("pushBlob", 201).json["sha256"]
     api("putSupervisor", 201)
     api(
@@ -79,10 +84,6 @@ def furnish(api, cluster):
         operation.usual = {name: ids.get(value, value) for name, value in operation.usual.items()}
     api.operations["joinNode"].usual_headers["Authorization"] = (
         "Bearer " + api("createToken", 201, {"name": "n1", "kind": "join"}).json["secret"]
-    )
-    wait_until(
-        "each server has reported its release",
-        lambda: all(server["version"] for server in cluster.api("GET", "/v1/cluster")["servers"]),
     )
     wait_until(
         "the leader has found no node", lambda: "zone" in cluster.child("unplaced")["reason"]
@@ -393,6 +394,7 @@ def tokens(api):
 
 def servers(api):
     exercise(api, "updateCluster", 200)
+    exercise(api, "resealSecrets", 200)
     exercise(api, "reportRelease", 204)
     api("updateCluster", 409, {"format": 99})
     api("reportRelease", 409, {"version": "0.0.1", "format": 0})

@@ -61,7 +61,7 @@ ALLOWED = {
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
         POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
         GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
-        DELETE blobs/{sha256}, GET blobs/{sha256}/content""",
+        DELETE blobs/{sha256}, POST secrets/reseal, GET blobs/{sha256}/content""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
         "POST agents/{name}/reports, GET agents/{name}/blobs/{sha256}"

@@ -1,0 +1,222 @@
+/* The keys of the servers, the refusal of plain secrets, and re-sealing. The state machine has no
+ * key, so any bytes can stand for a sealed value. */
+#include "base/message.h"
+#include "model/auth/secrets.h"
+#include "model/limits.h"
+#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/format.h"
+#include "raft_fsm/sealed_secrets.h"
+#include "tests/unit/raft_fsm/rollout_rig.h"
+#include <string.h>
+
+#define TAG "0123456789abcdef" /* SECRET_TAG_BYTES */
+
+/* `keys` is the content of a JSON array. */
+static void report_keys(unsigned id, const char *keys)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'id':%u,'release':{'version':'0.1.0','format':%d,'secrets_keys':[%s]}}",
+                        id, STATE_FORMAT, keys);
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_SERVER_RELEASE;
+    command->put_server_release = message_of(&brood__put_server_release__descriptor, text);
+    DO(command);
+}
+
+static void set_up_servers(void)
+{
+    set_up();
+    DO(put_settings("{'servers':[{'id':1},{'id':2},{'id':3}]}"));
+    for (unsigned id = 1; id <= 3; id++)
+        report_keys(id, "");
+}
+
+static void all_report_keys(const char *keys)
+{
+    for (unsigned id = 1; id <= 3; id++)
+        report_keys(id, keys);
+}
+
+/* As a leader with this key proposes it; NULL: without a key. */
+static Brood__Command *sealed(const char *key, Brood__Command *command)
+{
+    size_t count;
+    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    for (size_t i = 0; key != NULL && i < count; i++) {
+        Brood__Secret *secret = specs[i]->secrets[0]->value;
+        g_autofree char *plain = secret_text(secret);
+        char *value = g_strconcat(plain, TAG, NULL);
+        secret_set_value(secret, value, strlen(value));
+        secret->sealed_with = g_strdup(key);
+    }
+    return command;
+}
+
+static Brood__Command *shop_with(const char *value)
+{
+    return apply_manifest("{'supervisor':'shop','update':{},'children':["
+                          "{'name':'web','count':3,'command':['1'],'secrets':{'KEY':'web-%s'}},"
+                          "{'name':'db','command':['1'],'secrets':{'KEY':'db-%s'}}]}",
+                          value, value);
+}
+
+static Brood__Command *db_with(unsigned number)
+{
+    Brood__Command *put = put_child("db", "1");
+    g_autofree char *text =
+        g_strdup_printf("{'name':'db','command':['1'],'secrets':{'KEY':'value-%u'}}", number);
+    message_free(put->put_child->spec);
+    put->put_child->spec = message_of(&brood__child_spec__descriptor, text);
+    return put;
+}
+
+static void add_item(const char *name, const Brood__SecretEntry *secret, void *data)
+{
+    Brood__ResealSecrets *reseal = data;
+    (void)name;
+    Brood__ResealSecrets__Item *item = message_new(&brood__reseal_secrets__item__descriptor);
+    char *value =
+        g_strdup_printf("%.*s%s", (int)secret_size(secret->value), secret->value->value.data, TAG);
+    item->digest = secret_digest(secret);
+    item->value = (ProtobufCBinaryData){strlen(value), (uint8_t *)value};
+    reseal->items = g_renew(Brood__ResealSecrets__Item *, reseal->items, reseal->n_items + 1);
+    reseal->items[reseal->n_items++] = item;
+}
+
+static Brood__Command *reseal_with(const char *key)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_RESEAL_SECRETS;
+    command->reseal_secrets = message_new(&brood__reseal_secrets__descriptor);
+    command->reseal_secrets->key = g_strdup(key);
+    state_each_secret(state, add_item, command->reseal_secrets);
+    return command;
+}
+
+static void describe_secret(const char *name, const Brood__SecretEntry *secret, void *text)
+{
+    g_string_append_printf(text, "%s=%.*s@%" G_GUINT64_FORMAT " ", name,
+                           (int)secret_size(secret->value), secret->value->value.data,
+                           secret->value->set_at);
+}
+
+static bool describe_child(const struct child_record *child, void *text)
+{
+    g_string_append_printf(text,
+                           "%" G_GUINT64_FORMAT "/%" G_GUINT64_FORMAT "/%" G_GUINT64_FORMAT " ",
+                           child->generation, child->modify_index, child->wanted_index);
+    return true;
+}
+
+/* What a re-seal must not change. For g_free. */
+static char *meaning(void)
+{
+    GString *text = g_string_new(picture());
+    state_each_secret(state, describe_secret, text);
+    state_each_child(state, NULL, describe_child, text);
+    return g_string_free(text, FALSE);
+}
+
+/* Searches the snapshot's bytes, which does not depend on state_each_secret. */
+static bool state_mentions(const char *text)
+{
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    return memmem(bytes->data, bytes->len, text, strlen(text)) != NULL;
+}
+
+START_TEST(a_reseal_reaches_every_copy_of_a_secret_and_changes_nothing_else)
+{
+    const char *old = _i == 0 ? "OLDKEY" : NULL;
+    if (old != NULL) all_report_keys("'OLDKEY'");
+    DO(sealed(old, shop_with("one")));
+    pass("web-0"), pass("web-1"), pass("web-2"), pass("db");
+    DO(sealed(old, shop_with("two")));
+    pass("web-0");
+    ck_assert(g_str_has_prefix(picture(), "running"));
+    all_report_keys("'NEWKEY'");
+    g_autofree char *before = meaning();
+
+    DO(reseal_with("NEWKEY"));
+    g_autofree char *after = meaning();
+    ck_assert_str_eq(after, before);
+    ck_assert(!state_mentions("OLDKEY"));
+    struct snapshot *snapshot = snapshot_take(state);
+    ck_assert(!snapshot_has_plain_secrets(snapshot));
+    snapshot_free(snapshot);
+    ck_assert_ptr_null(state_key_missing_on(state, state_server(state, 0)));
+
+    pass("web-1"), pass("web-2"), pass("db");
+    ck_assert_msg(g_str_has_prefix(picture(), "succeeded"), "%s", picture());
+    DO(service_request("{'name':'web','kind':'rollback','revision':2}"));
+    message_autofree Brood__ChildSpec *spec = spec_unpack(state_service(state, "web")->spec);
+    ck_assert_str_eq(secrets_find(spec, "KEY")->sealed_with, "NEWKEY");
+    ck_assert_mem_eq(secrets_find(spec, "KEY")->value.data, "web-one", 7);
+}
+END_TEST
+
+START_TEST(a_reseal_reaches_the_last_good_generation_beyond_the_history)
+{
+    DO(sealed("OLDKEY", db_with(0)));
+    bring_up("db");
+    for (unsigned i = 2; i < LIMIT_GENERATIONS + 5; i++)
+        DO(apply_manifest("{'update':{},'children':[{'name':'db','command':['%u']}]}", i));
+    struct generation newest = child_generation(state_child(state, "db"));
+    g_autoptr(GArray) list = history_list(&newest);
+    ck_assert_ptr_nonnull(history_find(list, 1));
+    ck_assert_ptr_null(history_find(list, 2));
+    all_report_keys("'NEWKEY'");
+    g_autofree char *before = meaning();
+    DO(reseal_with("NEWKEY"));
+    g_autofree char *after = meaning();
+    ck_assert_str_eq(after, before);
+    ck_assert(!state_mentions("OLDKEY"));
+}
+END_TEST
+
+START_TEST(a_reseal_is_refused_unless_all_servers_seal_with_its_key)
+{
+    DO(sealed("OLDKEY", db_with(0)));
+    all_report_keys("'NEWKEY','OLDKEY'");
+    report_keys(2, "'OLDKEY','NEWKEY'");
+    struct apply_result result = apply(state, reseal_with("NEWKEY"));
+    ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
+    ck_assert_ptr_nonnull(strstr(result.fault.detail, "server 2 has"));
+    apply_result_clear(&result);
+    ck_assert_str_eq(state_secrets_keys(state)[0], "OLDKEY");
+    ck_assert_uint_eq(state_server_with_usual_keys(state)->id, 1);
+}
+END_TEST
+
+START_TEST(a_plain_secret_is_refused_once_a_server_or_a_stored_secret_has_a_key)
+{
+    DO(db_with(0));
+    if (_i == 0) report_keys(1, "'KEY'"), report_keys(2, "'KEY'");
+    else DO(sealed("KEY", db_with(1)));
+    Brood__Command *commands[] = {
+        db_with(2), shop_with("plain"),
+        service_request("{'name':'web','kind':'secrets','spec':{'secrets':{'KEY':'plain'}}}")};
+    for (size_t i = 0; i < G_N_ELEMENTS(commands); i++) {
+        struct apply_result result = apply(state, commands[i]);
+        ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
+        ck_assert_ptr_nonnull(strstr(result.fault.detail, "server 3 with a --secrets-key-file"));
+        apply_result_clear(&result);
+    }
+    DO(put_child("db", "2")); /* it keeps the stored one */
+}
+END_TEST
+
+Suite *suite_sealed_secrets(void)
+{
+    Suite *suite = suite_create("sealed_secrets");
+    TCase *tests = tcase_create("sealed_secrets");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up_servers, tear_down);
+    tcase_add_loop_test(tests, a_reseal_reaches_every_copy_of_a_secret_and_changes_nothing_else, 0,
+                        2);
+    tcase_add_test(tests, a_reseal_reaches_the_last_good_generation_beyond_the_history);
+    tcase_add_test(tests, a_reseal_is_refused_unless_all_servers_seal_with_its_key);
+    tcase_add_loop_test(tests, a_plain_secret_is_refused_once_a_server_or_a_stored_secret_has_a_key,
+                        0, 2);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
