@@ -140,6 +140,7 @@ def a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(cluster):
             other.start()
 
     wait_until("the server without the key leads", leads, 40 * cluster.slow)
+    cluster.wait_ready()
     refused = cluster.put(
         SLEEP | {"name": "web", "secrets": {"A": "plain-value"}}, status=409, server=odd
     )
