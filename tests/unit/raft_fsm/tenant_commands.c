@@ -1,0 +1,275 @@
+#include "tests/unit/raft_fsm/tenant_commands.h"
+#include "base/message.h"
+#include "model/json/json.h"
+#include "model/manifest/manifest.h"
+#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/tokens.h"
+
+#define PICK(draw, pool) ((pool)[below(draw, G_N_ELEMENTS(pool))])
+#define ONE_OF(draw, ...) PICK(draw, ((const char *const[]){__VA_ARGS__}))
+
+/* See set_up in test_tenants.c for what has these names. */
+static const char *const own_names[] = {"shop-a",   "shop-b",   "shop-root", "shop-pool",
+                                        "shop-was", "shop-new", "shop-set",  "shop-mixed"};
+static const char *const other_names[] = {
+    "ledger", "db",   "report", "vault", "stray",   "web",      "web-0",     "web-2",   "idle",
+    "pay",    "tier", "cache",  "queue", "queue-0", "bank-ext", "shop-fans", "pay.name"};
+static const char *const groups[] = {"pay",    "web",  "idle",    "tier-0",   "shop-fans",
+                                     "ledger", "mail", "queue-0", "bank-ext", "misc"};
+static const char *const supervisors[] = {"shop",      "default",   "bank",     "bank-new",
+                                          "shop-lent", "shop-idle", "shop-own", "bank-empty",
+                                          "shop-solo", "shop-bare"};
+
+static size_t below(const struct draw *draw, size_t limit)
+{
+    return (size_t)g_rand_int_range(draw->random, 0, (gint32)limit);
+}
+
+static bool one_in(const struct draw *draw, size_t count)
+{
+    return below(draw, count) == 0;
+}
+
+static int any_value(const struct draw *draw, const ProtobufCEnumDescriptor *type)
+{
+    return type->values[below(draw, type->n_values)].value;
+}
+
+static const char *any_name(const struct draw *draw)
+{
+    return one_in(draw, 2) ? PICK(draw, own_names) : PICK(draw, other_names);
+}
+
+/* ------------------------------------------------------------------ specs */
+
+static void append_entry(const struct draw *draw, GString *text, const char *supervisor,
+                         bool is_service)
+{
+    g_string_append_printf(text, "{'name':'%s','supervisor':'%s','command':['%zu'],'user':'%s'",
+                           any_name(draw), supervisor, below(draw, 3),
+                           one_in(draw, 12) ? ONE_OF(draw, "bank", "root") : INTRUDER);
+    if (one_in(draw, 6))
+        g_string_append_printf(text, ",'groups':['" INTRUDER "','%s']", PICK(draw, groups));
+    else if (!one_in(draw, 8)) g_string_append(text, ",'groups':['" INTRUDER "']");
+    if (one_in(draw, 6))
+        g_string_append_printf(text, ",'placement':{'same_node_as':'%s'}", any_name(draw));
+    else if (one_in(draw, 8))
+        g_string_append(text, ",'placement':{'apart_from':['ledger','group:pay']}");
+    if (one_in(draw, 6)) g_string_append(text, ",'start_first':true");
+    if (is_service)
+        g_string_append_printf(text, ",'count':%s", ONE_OF(draw, "0", "0", "1", "2", "'per_node'"));
+    else if (one_in(draw, 8))
+        g_string_append(text, ",'restart':'temporary','schedule':{'every_ms':2000}");
+    g_string_append_c(text, '}');
+}
+
+static const char *any_supervisor(const struct draw *draw)
+{
+    return one_in(draw, 2) ? PICK(draw, supervisors) : INTRUDER;
+}
+
+/* NULL if the API would reject the text. */
+static Brood__Command *manifest_if_valid(GString *text)
+{
+    cJSON *json = cJSON_Parse(g_strdelimit(text->str, "'", '"'));
+    struct manifest manifest;
+    bool is_valid = manifest_from_json(json, &manifest, &(struct fault){0});
+    if (is_valid) manifest_clear(&manifest);
+    cJSON_Delete(json);
+    return is_valid ? apply_manifest("%s", text->str) : NULL;
+}
+
+static Brood__Command *random_manifest(const struct draw *draw)
+{
+    const char *supervisor = any_supervisor(draw);
+    g_autoptr(GString) text = g_string_new("{");
+    if (one_in(draw, 2)) {
+        g_string_append_printf(text, "'supervisor':'%s',", supervisor);
+        if (one_in(draw, 3)) g_string_append(text, "'strategy':'one_for_all',");
+    }
+    if (one_in(draw, 2)) g_string_append_printf(text, "'owner':'%s',", ONE_OF(draw, "ci", "own"));
+    if (one_in(draw, 4)) g_string_append(text, "'prune':true,");
+    if (one_in(draw, 4)) g_string_append(text, "'keep_supervisors':['*'],");
+    if (!one_in(draw, 4)) g_string_append(text, "'adopt':true,");
+    if (one_in(draw, 2))
+        g_string_append_printf(text, "'update':{'stable_ms':1000,'on_failure':'%s'},",
+                               ONE_OF(draw, "rollback", "rollback", "pause"));
+    g_string_append(text, "'allow_empty':true,'children':[");
+    if (!one_in(draw, 8)) append_entry(draw, text, supervisor, one_in(draw, 2));
+    g_string_append(text, "]}");
+    return manifest_if_valid(text);
+}
+
+static Brood__Command *random_put_child(const struct draw *draw)
+{
+    g_autoptr(GString) text = g_string_new("{'children':[");
+    append_entry(draw, text, any_supervisor(draw), false);
+    g_string_append(text, "]}");
+    message_autofree Brood__Command *manifest = manifest_if_valid(text);
+    if (manifest == NULL) return NULL;
+    Brood__Command *command = put_child("", "");
+    message_free(command->put_child->spec);
+    command->put_child->spec = message_copy(&manifest->apply_manifest->children[0]->base);
+    return command;
+}
+
+/* ------------------------------------------------------------------ requests */
+
+static Brood__Command *random_child_request(const struct draw *draw)
+{
+    const char *name = any_name(draw);
+    int kind = any_value(draw, &brood__child_request__kind__descriptor);
+    Brood__Command *command = child_request(name, (Brood__ChildRequest__Kind)kind, NULL);
+    if (kind == BROOD__CHILD_REQUEST__KIND__MOVE && one_in(draw, 2)) {
+        command->child_request->node = g_strdup(ONE_OF(draw, "n1", "n2"));
+        MESSAGE_SET(command->child_request, rebind, one_in(draw, 2));
+    }
+    return command;
+}
+
+static bool collect_service(const struct service_record *service, void *names)
+{
+    g_ptr_array_add(names, (char *)service->name);
+    return true;
+}
+
+static Brood__Command *random_service_request(const struct draw *draw)
+{
+    g_autoptr(GPtrArray) names = g_ptr_array_new();
+    state_each_service(draw->state, NULL, collect_service, names);
+    const char *name = one_in(draw, 3) ? any_name(draw) : names->pdata[below(draw, names->len)];
+    Brood__Command *command = service_request("{'name':'%s','kind':'start'}", name);
+    Brood__ServiceRequest *request = command->service_request;
+    request->kind =
+        (Brood__ServiceRequest__Kind)any_value(draw, &brood__service_request__kind__descriptor);
+    if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__ROLLBACK;
+    else if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__SCALE;
+    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SIGNAL) request->signal = g_strdup("SIGHUP");
+    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SCALE)
+        MESSAGE_SET(request, count, (uint32_t)below(draw, 3));
+    if (request->kind == BROOD__SERVICE_REQUEST__KIND__SECRETS) {
+        request->spec = message_of(&brood__child_spec__descriptor, "{'secrets':{'OWN':'x'}}");
+        request->spec->name = g_strdup(name);
+    }
+    return command;
+}
+
+static bool collect_deployment(const struct deployment *deployment, void *numbers)
+{
+    g_array_append_val(numbers, deployment->head->create_index);
+    return true;
+}
+
+static Brood__Command *random_deployment_request(const struct draw *draw)
+{
+    g_autoptr(GArray) numbers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    state_each_deployment(draw->state, UINT64_MAX, collect_deployment, numbers);
+    size_t position = below(draw, numbers->len);
+    int kind = any_value(draw, &brood__deployment_request__kind__descriptor);
+    return deployment_request(g_array_index(numbers, uint64_t, position),
+                              (Brood__DeploymentRequest__Kind)kind);
+}
+
+/* ------------------------------------------------------------------ other kinds */
+
+static Brood__Command *random_put_supervisor(const struct draw *draw)
+{
+    Brood__Command *command = put_supervisor(PICK(draw, supervisors), -1);
+    MESSAGE_SET(command->put_supervisor->spec, strategy,
+                BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ALL);
+    return command;
+}
+
+static Brood__Command *random_delete_supervisor(const struct draw *draw)
+{
+    return delete_supervisor(PICK(draw, supervisors));
+}
+
+static Brood__Command *random_put_member(const struct draw *draw)
+{
+    const char *group = PICK(draw, groups), *name = any_name(draw);
+    return put_member(group, name, one_in(draw, 4));
+}
+
+static Brood__Command *random_put_name(const struct draw *draw)
+{
+    return put_name(any_name(draw), "10.6.6.6", 3000);
+}
+
+static Brood__Command *random_delete_name(const struct draw *draw)
+{
+    return delete_name(any_name(draw));
+}
+
+static Brood__Command *random_put_blob(const struct draw *draw)
+{
+    g_autofree char *sum = g_strnfill(64, one_in(draw, 2) ? 'a' : 'b');
+    return put_blob(sum, state_revision(draw->state));
+}
+
+static Brood__Command *random_create_token(const struct draw *draw)
+{
+    if (one_in(draw, 8)) return create_token("{'name':'n1','kind':'join'}");
+    const char *name = ONE_OF(draw, "bank", "helper");
+    const char *scope =
+        ONE_OF(draw, "supervisor:shop", "prefix:shop", "group:shop", "supervisor:bank", "all");
+    const char *user = one_in(draw, 4) ? "root" : INTRUDER;
+    g_autofree char *text =
+        g_strdup_printf("{'name':'%s','rules':[{'right':'deploy','scope':'%s','users':['%s']}]}",
+                        name, scope, user);
+    return create_token(text);
+}
+
+static Brood__Command *random_revoke_token(const struct draw *draw)
+{
+    const char *id = TOKEN_NODE_PREFIX "n1";
+    size_t count = 1;
+    for (const struct token_record *record = state_token_after(draw->state, NULL); record != NULL;
+         record = state_token_after(draw->state, record->token->id))
+        if (strcmp(record->token->id, draw->token) != 0 && one_in(draw, ++count))
+            id = record->token->id;
+    return revoke_token(id);
+}
+
+#define KIND(name) BROOD__COMMAND__KIND_##name
+static const struct {
+    Brood__Command__KindCase kind;
+    size_t weight;
+    Brood__Command *(*make)(const struct draw *draw); /* NULL if the result was not valid */
+} generators[] = {
+    {KIND(APPLY_MANIFEST), 12, random_manifest},
+    {KIND(PUT_CHILD), 5, random_put_child},
+    {KIND(CHILD_REQUEST), 2, random_child_request},
+    {KIND(SERVICE_REQUEST), 8, random_service_request},
+    {KIND(DEPLOYMENT_REQUEST), 6, random_deployment_request},
+    {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},
+    {KIND(DELETE_SUPERVISOR), 1, random_delete_supervisor},
+    {KIND(PUT_MEMBER), 2, random_put_member},
+    {KIND(PUT_NAME), 2, random_put_name},
+    {KIND(DELETE_NAME), 2, random_delete_name},
+    {KIND(PUT_BLOB), 1, random_put_blob},
+    {KIND(CREATE_TOKEN), 1, random_create_token},
+    {KIND(REVOKE_TOKEN), 1, random_revoke_token},
+};
+
+bool tenant_proposes(Brood__Command__KindCase kind)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(generators); i++)
+        if (generators[i].kind == kind) return true;
+    return false;
+}
+
+Brood__Command *random_tenant_command(const struct draw *draw)
+{
+    size_t total = 0;
+    for (size_t i = 0; i < G_N_ELEMENTS(generators); i++)
+        total += generators[i].weight;
+    Brood__Command *command = NULL;
+    while (command == NULL) {
+        size_t i = 0;
+        for (size_t rest = below(draw, total); rest >= generators[i].weight; i++)
+            rest -= generators[i].weight;
+        command = generators[i].make(draw);
+    }
+    return command;
+}
