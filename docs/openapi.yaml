@@ -1276,7 +1276,7 @@ paths:
       operationId: getService
       tags: ["services"]
       summary: "Get a service"
-      description: "A manifest entry with `count` creates a service (docs/services.md). `GET /v1/children?service=NAME` lists its replicas. A blocking query also returns when a replica changes."
+      description: "A manifest entry with `count` creates a service (docs/guides/services.md). `GET /v1/children?service=NAME` lists its replicas. A blocking query also returns when a replica changes."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1835,7 +1835,7 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
-      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do. A token that may deploy nothing can use `dry_run` for what it may read; the values of secrets are then not compared (docs/tokens.md)."
+      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do. A token that may deploy nothing can use `dry_run` for what it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2254,7 +2254,7 @@ paths:
       operationId: getUsage
       tags: ["nodes"]
       summary: "Get the resource usage of nodes and children"
-      description: "The server that receives the request asks the agents, which take a sample every 5 seconds. A value that is not known is null. Children outside the token’s scope are left out. With `name` or `service`, only the nodes of those children are listed. See docs/monitoring.md."
+      description: "The server that receives the request asks the agents, which take a sample every 5 seconds. A value that is not known is null. Children outside the token’s scope are left out. With `name` or `service`, only the nodes of those children are listed. See docs/guides/monitoring.md."
       parameters:
         - {"name": "node", "in": "query", "description": "Only this node", "schema": {"type": "string", "example": "n1"}}
         - {"name": "name", "in": "query", "description": "Only this child", "schema": {"type": "string", "example": "web"}}
@@ -2987,7 +2987,7 @@ paths:
       operationId: listProblems
       tags: ["cluster"]
       summary: "List what is wrong now"
-      description: "The problems that `brood status` shows, as far as the token may read their subjects; docs/monitoring.md has the rules. Some depend on the time, so there is no blocking query: poll. Of the alarms that a server has about itself, only those of the responding server are included."
+      description: "The problems that `brood status` shows, as far as the token may read their subjects; docs/guides/monitoring.md has the rules. Some depend on the time, so there is no blocking query: poll. Of the alarms that a server has about itself, only those of the responding server are included."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3119,7 +3119,7 @@ paths:
       operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
-      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and deployments; see docs/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed. Each job with a schedule has the metrics brood_job_* of docs/schedules.md."
+      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and deployments; see docs/guides/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed. Each job with a schedule has the metrics brood_job_* of docs/guides/schedules.md."
       parameters:
         - name: children
           in: query
@@ -3349,7 +3349,7 @@ components:
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/guides/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         cwd: {"type": "string", "nullable": true}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
@@ -3445,7 +3445,7 @@ components:
     Schedule:
       type: object
       additionalProperties: false
-      description: "Makes the child a job that runs at these times (docs/schedules.md). It has either cron or every_ms"
+      description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms"
       properties:
         cron: {"type": "string", "nullable": true, "description": "Five fields such as `30 2 * * *`, or a name such as @daily"}
         every_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "It is due at each multiple of this since 1970", "minimum": 1000, "maximum": 31622400000}
@@ -3499,7 +3499,7 @@ components:
         require: {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}
         prefer: {"type": "array", "items": {"type": "string"}}
         apart_from: {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/data.md). null: true if it has a `state` directory"}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/guides/data.md). null: true if it has a `state` directory"}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"]}
     Limits:
       type: object
@@ -3696,7 +3696,7 @@ components:
       required: ["targets", "labels"]
       properties:
         targets: {"type": "array", "description": "One host:port", "items": {"type": "string"}}
-        labels: {"type": "object", "description": "See docs/monitoring.md", "additionalProperties": {"type": "string"}}
+        labels: {"type": "object", "description": "See docs/guides/monitoring.md", "additionalProperties": {"type": "string"}}
     ClusterProblem:
       type: object
       required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]
@@ -3727,7 +3727,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
+        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/guides/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     Pace:
       type: object

@@ -1,4 +1,4 @@
-# Posts the cluster's problems to an incoming webhook of Slack or Mattermost. See docs/monitoring.md, also for the token.
+# Posts the cluster's problems to an incoming webhook of Slack or Mattermost. See docs/guides/monitoring.md, also for the token.
 #   NOTIFY_TOKEN=... WEBHOOK_URL=... brood apply -f notify-chat.yaml
 name: notify-chat
 user: nobody

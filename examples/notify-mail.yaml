@@ -1,4 +1,4 @@
-# Mails the cluster's problems. Every node needs a working sendmail. See docs/monitoring.md, also for the token.
+# Mails the cluster's problems. Every node needs a working sendmail. See docs/guides/monitoring.md, also for the token.
 #   NOTIFY_TOKEN=... brood apply -f notify-mail.yaml
 name: notify-mail
 user: nobody

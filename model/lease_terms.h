@@ -1,5 +1,5 @@
 /* lease_terms.h — the rules about LeaseTerms that servers and agents must apply alike. The protocol
- * is described in docs/outages.md. Pure; any thread. Durations are in milliseconds. */
+ * is described in docs/guides/outages.md. Pure; any thread. Durations are in milliseconds. */
 #ifndef BROOD_MODEL_LEASE_TERMS_H
 #define BROOD_MODEL_LEASE_TERMS_H
 

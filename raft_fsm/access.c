@@ -225,7 +225,8 @@ static bool may_share_name(struct trial *trial, const char *name)
             access_change(trial->state, trial->token, DEPLOY, pending, trial->fault));
 }
 
-/* DNS also reads "x.name" and "x.group" as the name and the group "x" (docs/discovery.md). */
+/* DNS also reads "x.name" and "x.group" as the name and the group "x" (docs/guides/discovery.md).
+ */
 static bool may_share_aliases(struct trial *trial, const char *name)
 {
     static const char *const suffixes[] = {".name", ".group"};

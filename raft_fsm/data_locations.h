@@ -1,5 +1,5 @@
 /* data_locations.h — where children have their data, and which nodes may therefore run them
- * (docs/data.md). Pure.
+ * (docs/guides/data.md). Pure.
  *
  * A location is a node's name and the id of its agent. It is recorded when a child that is bound or
  * has a state directory is assigned, and it is a *binding* while the spec says so. It outlives a

@@ -1,8 +1,8 @@
 /* runs.h — the runs of a child: one record for each execution, and for due times that led to none.
  *
  * Every child that is not permanent has runs. A job is a temporary child; its runs are left to
- * finish (docs/jobs.md). The records are in child->rare->runs, oldest first. At most two are open:
- * the current one, and one that is queued behind it.
+ * finish (docs/guides/jobs.md). The records are in child->rare->runs, oldest first. At most two are
+ * open: the current one, and one that is queued behind it.
  *
  * Runs follow their child: state_store_child opens one when a child wants to run, and closes it
  * when the child has ended. Only for a job with a schedule does it open none. So the functions

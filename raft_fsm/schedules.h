@@ -1,4 +1,4 @@
-/* schedules.h — the replicated state of jobs that have a schedule (docs/schedules.md).
+/* schedules.h — the replicated state of jobs that have a schedule (docs/guides/schedules.md).
  *
  * The state machine never evaluates an expression or a time zone, because time zone data may differ
  * between servers. The leader does (controlplane/decide/due_times.h), and proposes the due times

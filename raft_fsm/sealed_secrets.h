@@ -1,5 +1,5 @@
 /* sealed_secrets.h — which keys the stored secrets need, and which keys the servers have. The state
- * knows keys only by their ids. Pure. See docs/secrets.md. */
+ * knows keys only by their ids. Pure. See docs/guides/secrets.md. */
 #ifndef BROOD_RAFT_FSM_SEALED_SECRETS_H
 #define BROOD_RAFT_FSM_SEALED_SECRETS_H
 

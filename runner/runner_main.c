@@ -346,7 +346,8 @@ static void serve(struct runner *runner)
         else runner_wait(runner, RUNNER_FOREVER);
 }
 
-/* ---------------------------------------------------------------- the end: docs/stopping.md */
+/* ---------------------------------------------------------------- the end:
+ * docs/reference/stopping.md */
 
 /* No process gets the same stop signal twice: many take that as an order to abort. */
 struct stop {

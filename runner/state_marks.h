@@ -1,5 +1,5 @@
 /* state_marks.h — recognises a child's state directories and its BROOD_DATA_DIR from one start to
- * the next (docs/data.md).
+ * the next (docs/guides/data.md).
  *
  * A directory gets a random mark in an extended attribute. A marker file would not do, because
  * initdb and others refuse a directory that is not empty. Where the file system has no such

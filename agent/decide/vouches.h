@@ -1,5 +1,5 @@
 /* vouches.h — a node's dealings with its witnesses: when to send what, and how far their responses
- * extend the lease (docs/outages.md). Pure: times are CLOCK_BOOTTIME in milliseconds.
+ * extend the lease (docs/guides/outages.md). Pure: times are CLOCK_BOOTTIME in milliseconds.
  *
  * While a leader renews the lease, the node only probes each witness now and then, so that an
  * operator learns of a firewall before the outage. */

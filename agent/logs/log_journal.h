@@ -3,7 +3,7 @@
  * GLib's writer blocks while journald is stalled, so a thread of its own calls it, from a bounded
  * queue. No caller waits: lines that do not fit or that journald does not accept are dropped. They
  * are counted in the agent's log, and in an entry of their child once the journal accepts entries
- * again. docs/output.md lists the fields. Loop thread only. */
+ * again. docs/guides/output.md lists the fields. Loop thread only. */
 #ifndef BROOD_AGENT_LOGS_LOG_JOURNAL_H
 #define BROOD_AGENT_LOGS_LOG_JOURNAL_H
 

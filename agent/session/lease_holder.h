@@ -1,6 +1,6 @@
 /* lease_holder.h — holds the node's lease: applies a leader's grants, has witnesses extend the
  * lease when those stop coming, vouches for other nodes, and keeps the warden informed. It belongs
- * to the renewer's thread (renewer.h). The protocol is described in docs/outages.md. */
+ * to the renewer's thread (renewer.h). The protocol is described in docs/guides/outages.md. */
 #ifndef BROOD_AGENT_SESSION_LEASE_HOLDER_H
 #define BROOD_AGENT_SESSION_LEASE_HOLDER_H
 

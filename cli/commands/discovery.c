@@ -76,7 +76,7 @@ const struct command dns_command = {
     .summary = "Serve names and groups by DNS",
     .usage = "[OPTION...]",
     .description = "Answers A, AAAA and SRV queries under .brood with the names and group members\n"
-                   "that are ready. See docs/discovery.md.\n\n"
+                   "that are ready. See docs/guides/discovery.md.\n\n"
                    "  brood dns &\n"
                    "  dig @127.0.0.1 -p 4753 web.brood A _http._tcp.web.brood SRV",
     .options = {dns_options},
@@ -378,7 +378,7 @@ const struct command template_command = {
     .description =
         "Rewrites FILE whenever the ready members of a group change, then runs COMMAND or\n"
         "sends a signal. Without FILE, prints the text once. SIGHUP makes it read TEMPLATE\n"
-        "again. See docs/discovery.md.\n\n"
+        "again. See docs/guides/discovery.md.\n\n"
         "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
         "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
     .arguments = {1, 2},

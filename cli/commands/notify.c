@@ -1,5 +1,5 @@
 /* notify: reports the cluster's problems, and their end, to a webhook or a program. What it has
- * reported is stored in the metadata of a registered name; see docs/monitoring.md. */
+ * reported is stored in the metadata of a registered name; see docs/guides/monitoring.md. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log/log.h"
@@ -244,7 +244,7 @@ const struct command notify_command = {
         "Sends one message when a problem begins and one when it ends, until it is stopped.\n"
         "COMMAND gets each message as JSON on its standard input, and in BROOD_NOTIFY_*\n"
         "variables. Without COMMAND, the message is posted to the webhook. Run this as a\n"
-        "child, so that the cluster has one. See docs/monitoring.md.\n\n"
+        "child, so that the cluster has one. See docs/guides/monitoring.md.\n\n"
         "  brood notify --state chat-state --webhook-file /etc/brood/chat-url\n"
         "  brood notify --state log-state -- sh -c 'logger -t brood \"$BROOD_NOTIFY_TITLE\"'",
     .options = {notify_options},

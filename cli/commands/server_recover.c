@@ -144,7 +144,7 @@ const struct command server_recover_command = {
         "Makes a stopped server the only member of its cluster, after a majority of the\n"
         "servers is permanently lost.\n\n"
         "  brood server recover --data-dir /var/lib/brood --show\n\n"
-        "See docs/RECOVERY.md for when to use it, and on which server.",
+        "See docs/guides/recovery.md for when to use it, and on which server.",
     .options = {recover_options},
     .api = API_NONE,
     .run = run_server_recover,

@@ -179,7 +179,7 @@ const struct command snapshot_command = {
     .summary = "Back up and restore the cluster's state",
     .usage = "save FILE | inspect FILE | restore FILE",
     .description = "Saves, inspects and restores snapshots of the cluster's state.\n"
-                   "See docs/RECOVERY.md for how to rebuild a cluster from one.",
+                   "See docs/guides/recovery.md for how to rebuild a cluster from one.",
     .arguments = {0, UNLIMITED},
     .api = API_NONE,
     .run = command_fail_usage,
@@ -320,7 +320,7 @@ const struct command snapshot_restore_command = {
         "member of its cluster. Existing data is never overwritten.\n\n"
         "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
         "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
-        "See docs/RECOVERY.md for the whole procedure.",
+        "See docs/guides/recovery.md for the whole procedure.",
     .arguments = {1, 1},
     .options = {restore_options},
     .api = API_NONE,

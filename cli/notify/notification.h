@@ -12,8 +12,8 @@ struct notification_change {
     bool resolved;
 };
 
-/* A message about one change, or a summary of several, as in docs/monitoring.md. The caller owns
- * it. */
+/* A message about one change, or a summary of several, as in docs/guides/monitoring.md. The caller
+ * owns it. */
 cJSON *notification_new(const struct notification_change *changes, size_t count);
 
 #endif

@@ -37,8 +37,8 @@ void notifier_observe(struct notifier *notifier, const cJSON *problems, const cJ
 void notifier_add_own_problem(cJSON *problems, const char *id, const char *code, const char *detail,
                               const char *advice);
 
-/* The message to deliver now, or NULL; docs/monitoring.md describes it. The caller owns it, and
- * calls notifier_delivered before any other function. */
+/* The message to deliver now, or NULL; docs/guides/monitoring.md describes it. The caller owns it,
+ * and calls notifier_delivered before any other function. */
 cJSON *notifier_next(struct notifier *notifier, uint64_t now_ms);
 /* After a failure, the same changes are offered again once the back-off has passed. */
 void notifier_delivered(struct notifier *notifier, bool succeeded, uint64_t now_ms);

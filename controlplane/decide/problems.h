@@ -1,5 +1,5 @@
 /* problems.h — the one definition of what is wrong with a cluster. GET /v1/problems, the metrics
- * and `brood status` all show its result; docs/monitoring.md lists the rules. Pure.
+ * and `brood status` all show its result; docs/guides/monitoring.md lists the rules. Pure.
  *
  * A search takes several steps, so that its caller can release the state's lock between them. Each
  * subject is judged once, by the state that its step sees. */

@@ -1,5 +1,5 @@
 /* tolerance.h — what the cluster can survive in its present condition: the loss of how many
- * servers, and an outage of all of them (docs/outages.md). Pure; any thread. */
+ * servers, and an outage of all of them (docs/guides/outages.md). Pure; any thread. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
 #define BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
 

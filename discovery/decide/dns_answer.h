@@ -1,5 +1,5 @@
-/* dns_answer.h — answers one query for the zone "brood." (docs/discovery.md). ldns reads and writes
- * the packets. Pure. */
+/* dns_answer.h — answers one query for the zone "brood." (docs/guides/discovery.md). ldns reads and
+ * writes the packets. Pure. */
 #ifndef BROOD_DISCOVERY_DECIDE_DNS_ANSWER_H
 #define BROOD_DISCOVERY_DECIDE_DNS_ANSWER_H
 

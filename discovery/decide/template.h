@@ -1,5 +1,5 @@
 /* template.h — a text with a part for each member of a group, or for each service
- * (docs/discovery.md). Pure. */
+ * (docs/guides/discovery.md). Pure. */
 #ifndef BROOD_DISCOVERY_DECIDE_TEMPLATE_H
 #define BROOD_DISCOVERY_DECIDE_TEMPLATE_H
 

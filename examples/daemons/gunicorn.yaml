@@ -1,4 +1,4 @@
-# The WSGI application `app` of /srv/app/app.py under gunicorn. See docs/recipes.md.
+# The WSGI application `app` of /srv/app/app.py under gunicorn. See docs/guides/recipes.md.
 name: gunicorn
 command: [/usr/bin/gunicorn, --bind, "127.0.0.1:${BROOD_PORT_HTTP}", --workers, "2", --graceful-timeout, "10", "app:app"]
 user: www-data

@@ -1,4 +1,4 @@
-# HAProxy from Debian's package. See docs/recipes.md.
+# HAProxy from Debian's package. See docs/guides/recipes.md.
 name: haproxy
 command: [/usr/sbin/haproxy, -Ws, -f, /etc/haproxy/haproxy.cfg]  # its workers take the user of that file
 directories: [{type: runtime, path: haproxy}]

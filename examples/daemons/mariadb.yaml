@@ -1,4 +1,4 @@
-# MariaDB from Debian's package, without Galera. Run mariadb-upgrade after a major upgrade. See docs/recipes.md.
+# MariaDB from Debian's package, without Galera. Run mariadb-upgrade after a major upgrade. See docs/guides/recipes.md.
 name: mariadb
 command: [/usr/sbin/mariadbd]
 user: mysql

@@ -1,4 +1,4 @@
-# Mosquitto from Debian's package. See docs/recipes.md.
+# Mosquitto from Debian's package. See docs/guides/recipes.md.
 name: mosquitto
 command: [/usr/sbin/mosquitto, -c, /etc/mosquitto/mosquitto.conf]
 user: mosquitto

@@ -1,4 +1,4 @@
-# nginx from Debian's package. See docs/recipes.md.
+# nginx from Debian's package. See docs/guides/recipes.md.
 name: nginx
 # Without the timeout, a client that says nothing delays a stop by a minute, and a WebSocket for ever.
 command: [/usr/sbin/nginx, -g, "daemon off; worker_shutdown_timeout 10s;"]

@@ -1,4 +1,4 @@
-# A Node.js service, such as server.js beside this file. See docs/recipes.md.
+# A Node.js service, such as server.js beside this file. See docs/guides/recipes.md.
 name: node
 command: [/usr/bin/node, server.js]  # not `npm start`: the signals are for the service
 env: {NODE_ENV: production}

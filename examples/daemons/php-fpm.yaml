@@ -1,4 +1,4 @@
-# PHP-FPM from Debian's package, at /run/php/php8.2-fpm.sock. See docs/recipes.md.
+# PHP-FPM from Debian's package, at /run/php/php8.2-fpm.sock. See docs/guides/recipes.md.
 name: php-fpm
 command: [/usr/sbin/php-fpm8.2, --nodaemonize, --force-stderr]  # its workers take the user of their pool
 directories: [{type: runtime, path: php, preserve: true}]  # other versions share it

@@ -1,4 +1,4 @@
-# The cluster 15/main of Debian's PostgreSQL. See docs/recipes.md.
+# The cluster 15/main of Debian's PostgreSQL. See docs/guides/recipes.md.
 name: postgresql
 command: [/usr/lib/postgresql/15/bin/postgres, -c, config_file=/etc/postgresql/15/main/postgresql.conf]
 user: postgres

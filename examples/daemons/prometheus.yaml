@@ -1,4 +1,4 @@
-# Prometheus from Debian's package. See docs/recipes.md.
+# Prometheus from Debian's package. See docs/guides/recipes.md.
 name: prometheus
 command: [/usr/bin/prometheus, $ARGS]
 env_files: [/etc/default/prometheus]

@@ -1,4 +1,4 @@
-# A Python service, such as server.py beside this file. See docs/recipes.md.
+# A Python service, such as server.py beside this file. See docs/guides/recipes.md.
 name: python
 command: [/usr/bin/python3, server.py]  # or the python3 of a virtual environment, which needs no activation
 env: {PYTHONUNBUFFERED: "1"}  # or its output reaches the log late, and after a kill never

@@ -1,4 +1,4 @@
-# RabbitMQ from Debian's package. It has no reload. See docs/recipes.md.
+# RabbitMQ from Debian's package. It has no reload. See docs/guides/recipes.md.
 name: rabbitmq
 command: [/usr/lib/rabbitmq/bin/rabbitmq-server]  # the one in /usr/sbin is a wrapper that passes no signal on
 user: rabbitmq

@@ -1,4 +1,4 @@
-# Redis from Debian's package. It has no reload: use CONFIG SET. See docs/recipes.md.
+# Redis from Debian's package. It has no reload: use CONFIG SET. See docs/guides/recipes.md.
 name: redis
 command: [/usr/bin/redis-server, /etc/redis/redis.conf, --supervised, systemd, --daemonize, "no", --logfile, ""]
 user: redis

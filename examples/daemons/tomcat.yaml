@@ -1,4 +1,4 @@
-# Tomcat from Debian's package. It has no reload, but watches webapps/ by itself. See docs/recipes.md.
+# Tomcat from Debian's package. It has no reload, but watches webapps/ by itself. See docs/guides/recipes.md.
 name: tomcat
 command: [/bin/sh, /usr/libexec/tomcat10/tomcat-start.sh]  # reads /etc/default/tomcat10, and becomes the JVM
 env: {CATALINA_HOME: /usr/share/tomcat10, CATALINA_BASE: /var/lib/tomcat10, CATALINA_TMPDIR: /tmp}

@@ -20,7 +20,7 @@
 
 #define KEY_DIGEST_SIZE 44
 #define HELD_MAX_MS 1000
-#define HELD_POLL_MS 200 /* well within the 0.5 s that GUARANTEES.md allows for a move */
+#define HELD_POLL_MS 200 /* well within the 0.5 s that guarantees.md allows for a move */
 
 static bool check_name(struct request *request)
 {

@@ -1,5 +1,5 @@
 /* targets.c — ready children and agents as scrape targets, in the format of Prometheus' HTTP
- * service discovery. docs/monitoring.md lists the labels. */
+ * service discovery. docs/guides/monitoring.md lists the labels. */
 #include "base/compare.h"
 #include "base/message.h"
 #include "http/api/handlers.h"

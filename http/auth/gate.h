@@ -1,5 +1,5 @@
 /* gate.h — authentication and authorization. Every request passes here before its body is read, and
- * is checked again while it waits. See docs/tokens.md. HTTP thread only. */
+ * is checked again while it waits. See docs/guides/tokens.md. HTTP thread only. */
 #ifndef BROOD_HTTP_AUTH_GATE_H
 #define BROOD_HTTP_AUTH_GATE_H
 

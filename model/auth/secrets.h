@@ -2,7 +2,7 @@
  *
  * In a request an entry has a value (set it), is not `set` (remove it), or neither (keep it). In a
  * stored spec each has a value, sealed or plain, and `set_at`. On a node each is plain, or lacks
- * its value because a key was missing. See docs/secrets.md. */
+ * its value because a key was missing. See docs/guides/secrets.md. */
 #ifndef BROOD_MODEL_AUTH_SECRETS_H
 #define BROOD_MODEL_AUTH_SECRETS_H
 

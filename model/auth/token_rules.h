@@ -1,4 +1,5 @@
-/* token_rules.h — the secrets of tokens, and their rules. See docs/tokens.md. Pure; any thread. */
+/* token_rules.h — the secrets of tokens, and their rules. See docs/guides/tokens.md. Pure; any
+ * thread. */
 #ifndef BROOD_MODEL_AUTH_TOKEN_RULES_H
 #define BROOD_MODEL_AUTH_TOKEN_RULES_H
 

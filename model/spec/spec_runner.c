@@ -1,5 +1,5 @@
-/* spec_runner.c — the rules for the fields that a runner carries out (docs/daemons.md): environment
- * files, directories, process attributes, the sandbox, hooks and reloads. */
+/* spec_runner.c — the rules for the fields that a runner carries out (docs/guides/daemons.md):
+ * environment files, directories, process attributes, the sandbox, hooks and reloads. */
 #include "model/limits.h"
 #include "model/spec/attributes.h"
 #include "model/spec/spec.h"

@@ -1,5 +1,5 @@
 /* restarts.c — how often children were started again: the streak of each, the window of their
- * supervisor, and what happens at max_restarts. Documented in docs/restarts.md. */
+ * supervisor, and what happens at max_restarts. Documented in docs/reference/restarts.md. */
 #include "base/message.h"
 #include "model/arena.h"
 #include "model/limits.h"

@@ -1,5 +1,5 @@
 /* deployments.h — what an apply, a rollback or a request to a service changes, and how far it has
- * come. docs/rollouts.md has the rules. Pure.
+ * come. docs/guides/rollouts.md has the rules. Pure.
  *
  * A deployment has a *change* for each service or child that it concerns, which says what should
  * run there and what ran before. Its *steps*, one for each child that has to change or to be

@@ -1,5 +1,5 @@
 /* services.h — services: a template, a number of replicas, an update policy and numbered revisions.
- * docs/services.md has the rules. Pure; the state's lock guards it.
+ * docs/guides/services.md has the rules. Pure; the state's lock guards it.
  *
  * A replica is a child whose spec has `service` set. It shares that spec with the service, so the
  * name inside the spec is the service's: use child_unpack_spec. The service's record says what

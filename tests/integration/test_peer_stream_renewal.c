@@ -87,7 +87,8 @@ static void write_secret(const struct end *end, const char *text)
                                        G_FILE_SET_CONTENTS_CONSISTENT, 0600, NULL));
 }
 
-/* The steps of docs/certificates.md. At each moment one server is a step ahead of the other. */
+/* The steps of docs/guides/certificates.md. At each moment one server is a step ahead of the other.
+ */
 START_TEST(a_secret_is_replaced_in_three_steps)
 {
     static const char *const steps[] = {OLD_SECRET NEW_SECRET, NEW_SECRET OLD_SECRET, NEW_SECRET};

@@ -1,4 +1,5 @@
-/* What docs/restarts.md says, with the state machine, the reconciler and the agents' supervisors.
+/* What docs/reference/restarts.md says, with the state machine, the reconciler and the agents'
+ * supervisors.
  */
 #include "base/message.h"
 #include "tests/integration/cores_rig.h"

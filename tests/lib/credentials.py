@@ -1,4 +1,4 @@
-"""The servers' secret and certificates, made by the commands of docs/certificates.md."""
+"""The servers' secret and certificates, made by the commands of docs/guides/certificates.md."""
 
 import os
 import re
@@ -6,7 +6,7 @@ import re
 from cluster import Cluster
 from harness import ROOT, call, expect
 
-PAGE = ROOT / "docs/certificates.md"
+PAGE = ROOT / "docs/guides/certificates.md"
 
 
 def commands(name):
@@ -14,7 +14,7 @@ def commands(name):
     with open(PAGE, encoding="utf-8") as file:
         page = file.read()
     found = re.search(rf"<!-- test: {name} -->\n\n((?:    .*\n)+)", page)
-    expect(found, f"docs/certificates.md has no lines for {name}")
+    expect(found, f"docs/guides/certificates.md has no lines for {name}")
     return found.group(1)
 
 

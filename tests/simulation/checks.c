@@ -148,7 +148,7 @@ static void check_fence_grows(const struct task *task)
         bool grows = task->epoch > history->epoch ||
                      (task->epoch == history->epoch && task->incarnation > history->incarnation);
         /* The older of two overlapping epochs restarts on its node, with its older token. A
-         * recovery may even make it current again: docs/RECOVERY.md. */
+         * recovery may even make it current again: docs/guides/recovery.md. */
         if (process_may_overlap(task->name) && task->epoch < history->epoch &&
             task->incarnation > 1) {
             history->starts++;
@@ -292,7 +292,7 @@ uint64_t checks_readable(void)
 
 void checks_forget_history(moment copied_at, uint64_t era_index)
 {
-    /* A copy that has missed a recovery may begin below that one's era: docs/RECOVERY.md. */
+    /* A copy that has missed a recovery may begin below that one's era: docs/guides/recovery.md. */
     if (copied_at < checks.recovered_at) checks.acknowledged = MIN(checks.acknowledged, era_index);
     checks.recovered_at = world_now();
     g_hash_table_remove_all(checks.entries);

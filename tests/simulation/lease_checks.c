@@ -72,7 +72,7 @@ static bool reaches_quorum(unsigned number, const Brood__WitnessSet *set, unsign
         reached += strcmp(identity->key, set->members[i]->key) == 0 &&
                    network_is_good_since(from, to, since) && network_is_good_since(to, from, since);
     }
-    /* V, from the table in docs/outages.md. */
+    /* V, from the table in docs/guides/outages.md. */
     static const size_t quorums[LIMIT_WITNESSES + 1] = {1, 1, 2, 3, 3, 4};
     return reached >= quorums[witness_set_size(set)];
 }

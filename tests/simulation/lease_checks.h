@@ -1,4 +1,4 @@
-/* lease_checks.h — the promises of docs/outages.md. A violation is reported to world_fail.
+/* lease_checks.h — the promises of docs/guides/outages.md. A violation is reported to world_fail.
  *
  *   - A leader counts a grant for at least as long as the node does.
  *   - A node holds no lease when it is declared lost, or when an era settles without it, and
@@ -18,7 +18,7 @@ void lease_checks_applied(const struct state *state, const Brood__Command *comma
 /* The node's warden stops a child because the lease ends. */
 void lease_checks_fenced(unsigned node);
 /* Whether the node has kept a lease through a recovery that did not meet the assumption at the end
- * of docs/outages.md. Nothing is promised about its children from then on. */
+ * of docs/guides/outages.md. Nothing is promised about its children from then on. */
 bool lease_checks_is_exempt(unsigned node);
 
 #endif

@@ -1,4 +1,4 @@
-/* rollout_checks.h — the promises of docs/services.md and docs/rollouts.md:
+/* rollout_checks.h — the promises of docs/guides/services.md and docs/guides/rollouts.md:
  *
  * - every voluntary stop of a replica is within the availability budget;
  * - a deployment that has succeeded has left every replica on its target;

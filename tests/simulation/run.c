@@ -129,7 +129,8 @@ static bool undrain_all(void)
 /* Does what the servers leave to an operator. */
 static bool assist_node(const struct node_record *node, void *state)
 {
-    /* A reboot that the leader took for a clone, with too few witnesses left: docs/outages.md. */
+    /* A reboot that the leader took for a clone, with too few witnesses left:
+     * docs/guides/outages.md. */
     if (node->state == BROOD__NODE_STATE__NODE_SILENT &&
         strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
         workload_confirm_dead(node->name);

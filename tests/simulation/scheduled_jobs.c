@@ -94,7 +94,7 @@ void scheduled_jobs_launched(char *const *variables)
     g_hash_table_insert(scheduled.due_times, g_strconcat(name, " ", epoch, NULL), g_strdup(due_at));
 }
 
-/* The lost leader's clock was ahead of the recovery's, which docs/schedules.md excludes. */
+/* The lost leader's clock was ahead of the recovery's, which docs/guides/schedules.md excludes. */
 static bool is_excused(const struct execution *first, const char *due_at)
 {
     bool was_lost = first->recoveries < scheduled.recoveries || first->epoch < scheduled.era_index;

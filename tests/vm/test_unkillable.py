@@ -49,7 +49,7 @@ def the_watchdog_resets_a_cut_off_machine_whose_child_survived_an_earlier_kill(c
         f"after the cut: moved at {moved - cut:.1f} s, reset at {reset - cut:.1f} s; "
         f"overlap {max(0, reset - moved):.1f} s; watchdog timeout {timeout} s"
     )
-    # docs/partition-policies.md, "The watchdog". The 2 s are for qemu on a busy host.
+    # docs/reference/partition-policies.md, "The watchdog". The 2 s are for qemu on a busy host.
     bound = cluster.lease_ms / 1000 + timeout + 2 * cluster.slow
     expect(reset - cut <= bound, f"the reset came after {reset - cut:.1f} s, not {bound:.1f} s")
     expect(timeout <= cluster.lease_ms / 1000, f"the timeout of {timeout} s exceeds the lease")

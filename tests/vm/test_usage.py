@@ -1,4 +1,4 @@
-"""Resource usage on cgroup v2 with controllers (docs/monitoring.md)."""
+"""Resource usage on cgroup v2 with controllers (docs/guides/monitoring.md)."""
 
 import known_load
 from harness import scenario

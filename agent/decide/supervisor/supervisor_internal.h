@@ -78,7 +78,7 @@ enum life_event supervisor_decide_not_started(struct supervisor *supervisor, str
                                               const struct start_failure *failure);
 enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct child *child);
 /* Whether the child, which must have an assignment, may be started again although the lease has
- * ended. docs/partition-policies.md has the rules. */
+ * ended. docs/reference/partition-policies.md has the rules. */
 bool supervisor_restarts_without_lease(const struct supervisor *supervisor,
                                        const struct child *child);
 

@@ -29,7 +29,7 @@ class Breaker(threading.Thread):
 
 
 def replace(credentials, name, texts, rest):
-    """Step by step, as docs/certificates.md says; `rest` comes between two servers, while one has
+    """Step by step, as docs/guides/certificates.md says; `rest` comes between two servers, while one has
     more than the other."""
     for text in texts:
         for server in credentials.servers:

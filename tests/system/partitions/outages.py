@@ -1,4 +1,4 @@
-"""The long runs about outages of the servers (docs/outages.md). Overlaps are detected without
+"""The long runs about outages of the servers (docs/guides/outages.md). Overlaps are detected without
 brood's help, by the children's locks and by the census of cgroups (watch.py)."""
 
 import contextlib

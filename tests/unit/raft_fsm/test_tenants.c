@@ -1,6 +1,7 @@
 /* Two tenants. "shop" issues random commands with a scoped token, and the leader and the agents act
  * on them. Nothing that belongs to "bank" changes, including what its names resolve to, and "shop"
- * gains no other scope, user or secret. docs/tokens.md has the rules and their exceptions. */
+ * gains no other scope, user or secret. docs/guides/tokens.md has the rules and their exceptions.
+ */
 #include "base/message.h"
 #include "controlplane/decide/due_times.h"
 #include "controlplane/decide/name_leases.h"

@@ -1,4 +1,4 @@
-"""The commands of docs/deploying.md and the shell parts of examples/ci, as they are written. Only
+"""The commands of docs/tutorials/deploying.md and the shell parts of examples/ci, as they are written. Only
 stable_ms and the user differ."""
 
 import getpass
@@ -41,7 +41,7 @@ def shell(cluster, folder, script, code=0, **variables):
 def the_page_on_deploying_does_what_it_says(cluster):
     script = "".join(
         re.findall(
-            r"```sh\n(.*?)```", (ROOT / "docs/deploying.md").read_text(encoding="utf-8"), re.DOTALL
+            r"```sh\n(.*?)```", (ROOT / "docs/tutorials/deploying.md").read_text(encoding="utf-8"), re.DOTALL
         )
     )
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)

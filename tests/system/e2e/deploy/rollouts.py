@@ -1,4 +1,4 @@
-"""Rollouts with real processes (docs/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets how often the
+"""Rollouts with real processes (docs/guides/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets how often the
 leader is killed in one."""
 
 import concurrent.futures

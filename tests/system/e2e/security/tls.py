@@ -655,7 +655,7 @@ def many_writes(cluster):
 
 
 def replace_all_certificates(cluster, new):
-    """The three steps of docs/certificates.md for a new authority."""
+    """The three steps of docs/guides/certificates.md for a new authority."""
     old = cluster.authority
 
     def change(programs, action):

@@ -22,7 +22,7 @@ def start(cluster, name, *arguments):
 
 
 def replace_as_documented(cluster, old_id):
-    page = pathlib.Path(ROOT, "docs/tokens.md").read_text(encoding="utf-8")
+    page = pathlib.Path(ROOT, "docs/guides/tokens.md").read_text(encoding="utf-8")
     lines = re.search(r"<!-- test: replace -->\n\n((?:    .*\n)+)", page)[1]
     path = os.path.dirname(os.path.abspath(cluster.brood)) + os.pathsep + os.environ["PATH"]
     environment = dict(os.environ, **cluster.environment, BROOD_ADDR=cluster.url(), PATH=path)

@@ -156,7 +156,7 @@ def keep_moving(server, names, seconds):
 
 @scenario(servers=1, agents=1, seconds=240 + AGE_S)
 def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
-    """By the commands of docs/RECOVERY.md. What runs and is in the snapshot keeps its process; what
+    """By the commands of docs/guides/recovery.md. What runs and is in the snapshot keeps its process; what
     was moved, made or removed since is put right; never two of one name. At full size:
     BROOD_CHILDREN=200 BROOD_SNAPSHOT_AGE_S=3600."""
     file = os.path.join(cluster.directory, "kept")

@@ -1,5 +1,5 @@
 """While no leader can renew their leases, the nodes vouch for each other and keep their children
-(docs/outages.md). tests/system/partitions has the cases that need a network."""
+(docs/guides/outages.md). tests/system/partitions has the cases that need a network."""
 
 import os
 import pathlib
