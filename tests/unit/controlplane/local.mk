@@ -15,6 +15,13 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/controlplane/test_tenants
+tests_unit_controlplane_test_tenants_SOURCES = \
+	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h \
+	tests/unit/controlplane/tenant_commands.c tests/unit/controlplane/tenant_commands.h \
+	tests/unit/controlplane/test_tenants.c
+tests_unit_controlplane_test_tenants_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c \
 	tests/lib/terms.c tests/lib/terms.h tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h

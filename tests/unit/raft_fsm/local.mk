@@ -34,11 +34,4 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_tokens.c \
 	tests/unit/raft_fsm/test_wording.c
 tests_unit_raft_fsm_test_raft_fsm_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS) -lpthread
-
-check_PROGRAMS += tests/unit/raft_fsm/test_tenants
-tests_unit_raft_fsm_test_tenants_SOURCES = \
-	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h \
-	tests/unit/raft_fsm/tenant_commands.c tests/unit/raft_fsm/tenant_commands.h \
-	tests/unit/raft_fsm/test_tenants.c
-tests_unit_raft_fsm_test_tenants_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 endif

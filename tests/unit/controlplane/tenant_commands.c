@@ -1,4 +1,4 @@
-#include "tests/unit/raft_fsm/tenant_commands.h"
+#include "tests/unit/controlplane/tenant_commands.h"
 #include "base/message.h"
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"

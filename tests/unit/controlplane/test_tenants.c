@@ -11,7 +11,7 @@
 #include "raft_fsm/access.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/records.h"
-#include "tests/unit/raft_fsm/tenant_commands.h"
+#include "tests/unit/controlplane/tenant_commands.h"
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* tenant_commands.h — random commands of the tenant "shop" in test_tenants.c. Most of each command
  * is within the tenant's scope, so that a single check decides about the rest. */
-#ifndef BROOD_TESTS_UNIT_RAFT_FSM_TENANT_COMMANDS_H
-#define BROOD_TESTS_UNIT_RAFT_FSM_TENANT_COMMANDS_H
+#ifndef BROOD_TESTS_UNIT_CONTROLPLANE_TENANT_COMMANDS_H
+#define BROOD_TESTS_UNIT_CONTROLPLANE_TENANT_COMMANDS_H
 
 #include "tests/unit/raft_fsm/build.h"
 
