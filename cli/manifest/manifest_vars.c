@@ -117,6 +117,8 @@ static bool agent_sets(const cJSON *spec, const char *name)
         "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID",           NULL};
     if (strcmp(name, "BROOD_CHANNEL_FD") == 0) return json_true(spec, "channel");
     if (strcmp(name, "BROOD_DUE_AT") == 0) return cJSON_IsObject(json_member(spec, "schedule"));
+    if (strcmp(name, "BROOD_SERVICE") == 0 || strcmp(name, "BROOD_REPLICA") == 0)
+        return json_member(spec, "count") != NULL;
     if (strcmp(name, "BROOD_ARTIFACTS") == 0)
         return cJSON_GetArraySize(json_member(spec, "artifacts")) > 0;
     const cJSON *port = NULL;
@@ -235,7 +237,8 @@ static bool fill_value(struct filling *filling, cJSON *value,
             inner_type =
                 field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE ? field->descriptor : NULL;
             textual = field != NULL ? field->type == PROTOBUF_C_TYPE_STRING
-                                    : strcmp(item->string, "count") != 0;
+                                    : strcmp(item->string, "count") != 0 &&
+                                          strcmp(item->string, "start_first") != 0;
         }
         if (!fill_value(filling, item, inner_type, textual, spec, &inner)) return false;
     }
