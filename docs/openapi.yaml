@@ -3456,23 +3456,23 @@ components:
     Backoff:
       type: object
       properties:
-        initial_ms: {"type": "integer", "format": "int64"}
-        factor: {"type": "number"}
-        max_ms: {"type": "integer", "format": "int64"}
-        jitter: {"type": "number"}
-        reset_after_ms: {"type": "integer", "format": "int64"}
-        min_ms: {"type": "integer", "format": "int64", "description": "Every restart waits at least this long, even the first one and one after a clean exit"}
+        initial_ms: {"type": "integer", "format": "int64", "x-default": 100}
+        factor: {"type": "number", "x-default": 2}
+        max_ms: {"type": "integer", "format": "int64", "x-default": 30000}
+        jitter: {"type": "number", "x-default": 0.2}
+        reset_after_ms: {"type": "integer", "format": "int64", "x-default": 10000}
+        min_ms: {"type": "integer", "format": "int64", "description": "Every restart waits at least this long, even the first one and one after a clean exit", "x-default": 0}
     RestartLimit:
       type: object
       description: "The child moves to another node after more restarts than this within the window"
       properties:
-        max: {"type": "integer", "format": "int64"}
-        within_ms: {"type": "integer", "format": "int64"}
+        max: {"type": "integer", "format": "int64", "x-default": 5}
+        within_ms: {"type": "integer", "format": "int64", "x-default": 60000}
     ReadyCheck:
       type: object
       description: "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies"
       properties:
-        type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"]}
+        type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"], "x-default": "exec"}
         timeout_ms: {"type": "integer", "format": "int64", "x-default": 30000}
         stable_ms: {"type": "integer", "format": "int64", "x-default": 0}
         port: {"description": "A label from ports, or a port number. The listening process must belong to the child", "x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
@@ -3500,7 +3500,7 @@ components:
         prefer: {"type": "array", "items": {"type": "string"}}
         apart_from: {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}
         bind_to_data: {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/guides/data.md). null: true if it has a `state` directory"}
-        strategy: {"type": "string", "enum": ["spread", "ring", "binpack"]}
+        strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread"}
     Limits:
       type: object
       description: "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force"
@@ -3512,8 +3512,8 @@ components:
     LogLimits:
       type: object
       properties:
-        max_bytes: {"type": "integer", "format": "int64"}
-        keep: {"type": "integer", "format": "int64"}
+        max_bytes: {"type": "integer", "format": "int64", "x-default": 10485760}
+        keep: {"type": "integer", "format": "int64", "x-default": 5}
     StoredChildSpec:
       required: ["name", "supervisor", "owner", "service", "description", "command", "env", "secrets", "cwd", "artifacts", "user", "umask", "env_files", "directories", "process", "sandbox", "hooks", "reload", "stop_mode", "restart", "schedule", "success_exit_codes", "success_signals", "shutdown_ms", "stop_signal", "stop_delay_ms", "backoff", "restart_limit", "ready", "health", "ports", "groups", "meta", "placement", "partition", "retain_ms", "time_limit_ms", "retries", "keep_runs", "channel", "handoff_timeout_ms", "limits", "logs"]
       allOf:
@@ -4125,16 +4125,16 @@ components:
       additionalProperties: false
       properties:
         supervisor: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one"}
         max_children: {"type": "integer", "format": "int64"}
         max_restarts: {"type": "integer", "format": "int64"}
         max_seconds: {"type": "integer", "format": "int64"}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
-        prune: {"type": "boolean"}
-        adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner"}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child"}
+        prune: {"type": "boolean", "x-default": false}
+        adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner", "x-default": false}
         owner: {"type": "string", "description": "Set in each child. `prune` then covers this owner’s children in all supervisors", "example": "git:shop"}
         keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there. `*` is all but its own", "items": {"type": "string"}}
-        allow_empty: {"type": "boolean", "description": "Allows `prune` with no children"}
+        allow_empty: {"type": "boolean", "description": "Allows `prune` with no children", "x-default": false}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
         message: {"type": "string", "maxLength": 1024}
         git_sha: {"type": "string", "maxLength": 1024}
