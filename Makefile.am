@@ -23,7 +23,7 @@ check_SCRIPTS =
 TESTS =
 BUILT_SOURCES =
 CLEANFILES =
-EXTRA_DIST = autogen.sh pyproject.toml findings quickstart runtests README.md CONTRIBUTING.md build-aux/packages.sh build-aux/libraft build-aux/needs build-aux/format .clang-format .clang-tidy .flake8 .git-blame-ignore-revs .ci/run
+EXTRA_DIST = autogen.sh pyproject.toml findings quickstart runtests build-aux/packages.sh build-aux/libraft build-aux/needs build-aux/format .editorconfig .clang-format .clang-tidy .flake8 .git-blame-ignore-revs .ci/run
 dist_noinst_SCRIPTS =
 
 # The compiler lists the headers of each object beside it (-MMD). Automake's way takes five processes more for each file, and has make

@@ -1,5 +1,13 @@
-# docs: all pages are distributed. Those that the services' settings point at are installed, too.
-EXTRA_DIST += docs/decisions docs/guides docs/internals docs/reference docs/tutorials docs/openapi.yaml docs/dashboard.png
+# docs: every page is distributed and installed, without being listed here.
+# The installed copy has the shape of the source tree, so that relative links work in both. A link may lead only to a file that is
+# installed by this rule; tests/lint/check_references checks that.
+top_pages = README.md NEWS SECURITY.md THIRD-PARTY-NOTICES.md CONTRIBUTING.md tests/README.md
+EXTRA_DIST += docs $(top_pages)
+nobase_doc_DATA = $(top_pages) $(pages_in_docs) $(linked_examples)
+pages_in_docs = $(shell cd $(srcdir) && find docs -type f | grep -E '\.(md|png|svg|json|yaml)$$' | LC_ALL=C sort)
+linked_examples = $(dist_examples_DATA) $(dist_recipes_DATA) $(dist_examplesci_DATA) $(dist_examplesci_SCRIPTS) \
+	$(dist_examplesdeploy_DATA) $(dist_prometheus_DATA)
 
-# The JSON Schema for editors; tests/lint/check_spec_page generates it.
-dist_pkgdata_DATA = docs/manifest.schema.json
+# libraft is linked statically, so its licence notice accompanies the program.
+libraft_noticedir = $(docdir)/licenses/libraft-dev
+libraft_notice_DATA = $(wildcard $(LIBRAFT_PREFIX)/share/doc/libraft-dev/copyright)
