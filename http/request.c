@@ -595,25 +595,33 @@ static bool may_write(struct request *request, const Brood__Command *command)
     return allowed || gate_refuse(request, &fault);
 }
 
-/* False after responding with a problem. The state machine refuses a plain secret once a server has
- * reported a key, so this only covers the moments before a new server's first report. */
+/* A server that has not reported its keys yet may have one. */
+static bool check_keys_reported(const struct state *state, uint64_t own_id, struct fault *fault)
+{
+    const Brood__ServerRecord *unknown = state_server_with_unknown_keys(state, own_id);
+    return unknown == NULL ||
+           fault_set(fault, FAULT_UNAVAILABLE, "",
+                     "the leader has no secrets key, and server %" G_GUINT64_FORMAT
+                     " has not yet reported whether it has one",
+                     unknown->id);
+}
+
+/* Seals the command's secrets. Without a key they stay plain, and may then enter the log only if
+ * the cluster has no key either. False after responding with a problem. */
 static bool seal_secrets(struct request *request, Brood__Command *command)
 {
+    const struct http_options *options = &request->thread->server->options;
+    struct fault fault;
     size_t count;
     Brood__ChildSpec **specs = secrets_specs_of(command, &count);
     for (size_t i = 0; i < count; i++)
-        secret_keys_seal(request->thread->server->options.secret_keys, specs[i]);
+        secret_keys_seal(options->secret_keys, specs[i]);
     if (!secrets_any_plain(command)) return true;
-    const Brood__ServerRecord *unknown =
-        state_server_with_unknown_keys(shared_state_read(request->thread->plane->state),
-                                       request->thread->server->options.server_id);
-    uint64_t id = unknown != NULL ? unknown->id : 0;
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    bool allowed = state_check_sealed(state, command, &fault) &&
+                   check_keys_reported(state, options->server_id, &fault);
     shared_state_done(request->thread->plane->state);
-    return id == 0 ||
-           response_problem(request, FAULT_UNAVAILABLE, "",
-                            "the leader has no secrets key, and server %" G_GUINT64_FORMAT
-                            " has not yet reported whether it has one",
-                            id);
+    return allowed || response_fault(request, &fault);
 }
 
 static void try_write(struct request *request, const Brood__Command *command)

@@ -1,5 +1,6 @@
 #include "raft_fsm/sealed_secrets.h"
 #include "base/message.h"
+#include "model/auth/secrets.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/state_internal.h"
@@ -152,4 +153,24 @@ const Brood__ServerRecord *state_server_with_unknown_keys(const struct state *st
             return server;
     }
     return NULL;
+}
+
+bool state_check_sealed(const struct state *state, const Brood__Command *command,
+                        struct fault *fault)
+{
+    if (!secrets_any_plain(command)) return true;
+    const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
+    const char *key = usual != NULL ? usual->secrets_keys[0] : state_secrets_keys(state)[0];
+    if (key == NULL) return true;
+    g_autoptr(GString) keyless = g_string_new(NULL);
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->n_secrets_keys == 0 && !server->awaited)
+            g_string_append_printf(keyless, "%sserver %" G_GUINT64_FORMAT,
+                                   keyless->len > 0 ? ", " : "", server->id);
+    }
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "the leader has no secrets key, and would store a secret in plain text: "
+                     "restart %s with a --secrets-key-file that has the cluster's key %s",
+                     keyless->len > 0 ? keyless->str : "the leader", key);
 }

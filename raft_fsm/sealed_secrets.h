@@ -3,6 +3,7 @@
 #ifndef BROOD_RAFT_FSM_SEALED_SECRETS_H
 #define BROOD_RAFT_FSM_SEALED_SECRETS_H
 
+#include "model/fault.h"
 #include "raft_fsm/state.h"
 
 /* The ids of the keys that stored secrets may need: those that were in use after the last re-seal,
@@ -31,5 +32,11 @@ const Brood__ServerRecord *state_server_with_usual_keys(const struct state *stat
 /* A server other than `own_id` that has joined but has not reported its keys yet, or NULL. */
 const Brood__ServerRecord *state_server_with_unknown_keys(const struct state *state,
                                                           uint64_t own_id);
+
+/* Fails with `conflict` if the command has a plain secret although a server has reported a key, or
+ * a stored secret is sealed. The leader must call this before it proposes the command, because a
+ * command that is refused when it is applied has already been written to the log. */
+bool state_check_sealed(const struct state *state, const Brood__Command *command,
+                        struct fault *fault);
 
 #endif

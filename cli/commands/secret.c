@@ -222,11 +222,12 @@ static const struct column key_use_columns[] = {
 static double count_remaining(const cJSON *response)
 {
     const char *key = json_string(response, "key");
-    const cJSON *use = NULL;
+    const cJSON *uses = json_member(response, "uses"), *use = NULL;
     double count = 0;
-    cJSON_ArrayForEach(use,
-                       json_member(response, "uses")) if (key == NULL || !json_is(use, "key", key))
-        count += json_number(use, "secrets");
+    cJSON_ArrayForEach(use, uses)
+    {
+        if (key == NULL || !json_is(use, "key", key)) count += json_number(use, "secrets");
+    }
     return count;
 }
 
@@ -254,8 +255,7 @@ static int report_reseal(struct api_response *response)
                                           "--secrets-key-file on all servers");
 }
 
-/* One request re-seals as much as fits into a log entry, so it is repeated while it makes progress.
- */
+/* A request re-seals as much as fits into a log entry, so it is repeated while that helps. */
 static int run_secret_reseal(const struct invocation *call)
 {
     const struct api_request request = {.method = "POST",

@@ -61,7 +61,8 @@ static bool may_show_secrets(struct request *request, bool requested)
            response_problem(
                request, FAULT_CONFLICT, "/plain_secrets",
                "the snapshot would show secrets that were set without --secrets-key-file; "
-               "to save it anyway, use --plain-secrets or ?plain_secrets");
+               "give the servers a key and run 'brood secret reseal', or save it anyway with "
+               "--plain-secrets or ?plain_secrets");
 }
 
 void snapshot_get(struct request *request)

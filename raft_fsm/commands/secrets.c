@@ -38,27 +38,6 @@ static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs,
     return false;
 }
 
-/* A plain value means that the leader which proposed the command has no key. */
-static bool check_sealed(const struct state *state, const Brood__Command *command,
-                         struct fault *fault)
-{
-    if (!secrets_any_plain(command)) return true;
-    const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
-    const char *key = usual != NULL ? usual->secrets_keys[0] : state_secrets_keys(state)[0];
-    if (key == NULL) return true;
-    g_autoptr(GString) keyless = g_string_new(NULL);
-    for (size_t i = 0; i < state_server_count(state); i++) {
-        const Brood__ServerRecord *server = state_server(state, i);
-        if (server->n_secrets_keys == 0 && !server->awaited)
-            g_string_append_printf(keyless, "%sserver %" G_GUINT64_FORMAT,
-                                   keyless->len > 0 ? ", " : "", server->id);
-    }
-    return fault_set(fault, FAULT_CONFLICT, "",
-                     "the leader has no secrets key, and would store a secret in plain text: "
-                     "restart %s with a --secrets-key-file that has the cluster's key %s",
-                     keyless->len > 0 ? keyless->str : "the leader", key);
-}
-
 void command_note_secrets_keys(struct state *state, const Brood__Command *command)
 {
     size_t count;
@@ -76,7 +55,7 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
 {
     size_t count;
     Brood__ChildSpec **requested = secrets_specs_of(command, &count);
-    if (!check_sealed(state, command, fault)) return false;
+    if (!state_check_sealed(state, command, fault)) return false;
     /* This one has no whole spec, and merges its secrets itself. */
     if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) return true;
     if (!touches_secrets(state, requested, count)) return true;
