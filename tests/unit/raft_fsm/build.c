@@ -1,9 +1,11 @@
 #include "tests/unit/raft_fsm/build.h"
 #include "base/message.h"
+#include "model/auth/secrets.h"
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
 #include "model/spec/spec.h"
 #include "raft_fsm/era.h"
+#include "raft_fsm/sealed_secrets.h"
 #include <string.h>
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
@@ -371,6 +373,45 @@ Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
     command->deployment_timeout->deployment = deployment;
     MESSAGE_SET(command->deployment_timeout, stable_index, stable_index);
     MESSAGE_SET(command->deployment_timeout, deadline_index, deadline_index);
+    return command;
+}
+
+#define TAG "0123456789abcdef" /* SECRET_TAG_BYTES */
+
+Brood__Command *sealed_by(const char *key, Brood__Command *command)
+{
+    size_t count;
+    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    for (size_t i = 0; key != NULL && i < count; i++) {
+        Brood__Secret *secret = specs[i]->n_secrets > 0 ? specs[i]->secrets[0]->value : NULL;
+        if (secret == NULL || !secret_is_plain(secret)) continue;
+        g_autofree char *plain = secret_text(secret);
+        char *value = g_strconcat(plain, TAG, NULL);
+        secret_set_value(secret, value, strlen(value));
+        secret->sealed_with = g_strdup(key);
+    }
+    return command;
+}
+
+static void add_resealed(const char *name, const Brood__SecretEntry *secret, void *data)
+{
+    Brood__ResealSecrets *reseal = data;
+    (void)name;
+    Brood__ResealSecrets__Item *item = message_new(&brood__reseal_secrets__item__descriptor);
+    char *value =
+        g_strdup_printf("%.*s%s", (int)secret_size(secret->value), secret->value->value.data, TAG);
+    item->digest = secret_digest(secret);
+    item->value = (ProtobufCBinaryData){strlen(value), (uint8_t *)value};
+    reseal->items = g_renew(Brood__ResealSecrets__Item *, reseal->items, reseal->n_items + 1);
+    reseal->items[reseal->n_items++] = item;
+}
+
+Brood__Command *reseal_stored(const struct state *state, const char *key)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_RESEAL_SECRETS);
+    command->reseal_secrets = message_new(&brood__reseal_secrets__descriptor);
+    command->reseal_secrets->key = g_strdup(key);
+    state_each_secret(state, add_resealed, command->reseal_secrets);
     return command;
 }
 

@@ -72,6 +72,13 @@ Brood__Command *service_request(const char *format, ...) G_GNUC_PRINTF(1, 2);
 Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
                                    uint64_t deadline_index);
 
+/* The state machine has no key, so any bytes can stand for a sealed value. This one seals the first
+ * secret of each spec as a leader with this key would (NULL: without a key), and returns the
+ * command. */
+Brood__Command *sealed_by(const char *key, Brood__Command *command);
+/* Re-seals every secret of the state with this key. */
+Brood__Command *reseal_stored(const struct state *state, const char *key);
+
 Brood__Command *put_blob(const char *sum, uint64_t asked_index);
 Brood__Command *delete_blob(const char *sum);
 /* Gives the spec of a put_child this one artifact, and returns the command. */

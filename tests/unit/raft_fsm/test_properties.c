@@ -2,8 +2,10 @@
  * the same log have the same bytes; a state that was restored half way ends like one that was not.
  */
 #include "base/message.h"
+#include "model/auth/secrets.h"
 #include "raft_fsm/followers.h"
 #include "raft_fsm/memory.h"
+#include "raft_fsm/sealed_secrets.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
@@ -103,6 +105,32 @@ static Brood__Command *random_schedule_command(GRand *random, const struct child
     return command;
 }
 
+static const char *random_key(GRand *random)
+{
+    static const char *const keys[] = {"first", "second", "third"};
+    return keys[g_rand_int_range(random, 0, G_N_ELEMENTS(keys))];
+}
+
+/* A plain one is refused once another has been sealed. */
+static void add_random_secret(GRand *random, Brood__Command *put)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'secrets':{'KEY':'value-%d'}}", g_rand_int_range(random, 0, 3));
+    message_autofree Brood__ChildSpec *given = message_of(&brood__child_spec__descriptor, text);
+    secrets_swap(put->put_child->spec, given);
+    if (g_rand_boolean(random)) sealed_by(random_key(random), put);
+}
+
+/* It may leave some out, as when they do not fit into one command or cannot be opened. */
+static Brood__Command *random_reseal(GRand *random, const struct state *state)
+{
+    Brood__Command *command = reseal_stored(state, random_key(random));
+    Brood__ResealSecrets *reseal = command->reseal_secrets;
+    while (reseal->n_items > 0 && g_rand_int_range(random, 0, 3) > 0)
+        message_free(reseal->items[--reseal->n_items]);
+    return command;
+}
+
 static Brood__Command *random_put(GRand *random, const char *name)
 {
     char program[16];
@@ -137,6 +165,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
     if (g_rand_int_range(random, 0, 5) == 0) add_random_schedule(random, command->put_child->spec);
     add_random_placement(random, command->put_child->spec);
     bind_randomly(random, command->put_child->spec);
+    if (g_rand_int_range(random, 0, 3) == 0) add_random_secret(random, command);
     if (g_rand_int_range(random, 0, 5) == 0)
         command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));
     return command;
@@ -306,6 +335,7 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
     if (dice == 6 && g_rand_int_range(random, 0, 4) == 0)
         return rebalance_command(state, g_rand_boolean(random));
     if (dice == 7 && g_rand_boolean(random)) return random_lease_command(random, state);
+    if (dice == 8 && g_rand_boolean(random)) return random_reseal(random, state);
     const struct child_record *found = state_child(state, child);
     if (found != NULL && found->spec->scheduled && dice < 12)
         return random_schedule_command(random, found);
@@ -348,6 +378,15 @@ static void ck_placements(const struct state *state)
     state_each_child(state, NULL, find_stray_follower, (void *)state);
 }
 
+/* The alarm about a missing key relies on this. */
+static void ck_key_is_noted(const char *name, const Brood__SecretEntry *secret, void *state)
+{
+    const char *key = secret->value->sealed_with;
+    ck_assert_msg(key == NULL ||
+                      g_strv_contains((const char *const *)state_secrets_keys(state), key),
+                  "the state does not list the key that '%s' needs", name);
+}
+
 START_TEST(random_commands_keep_every_promise_of_the_state)
 {
     unsigned seed = (unsigned)_i;
@@ -366,6 +405,7 @@ START_TEST(random_commands_keep_every_promise_of_the_state)
         const char *fault = state_check_invariants(first);
         ck_assert_msg(fault == NULL, "seed %u, step %d: %s", seed, step, fault);
         ck_placements(first);
+        state_each_secret(first, ck_key_is_noted, first);
         for (int i = 0; i < 12; i++) { /* an epoch of a name never falls */
             char name[8];
             g_snprintf(name, sizeof name, "c%d", i);

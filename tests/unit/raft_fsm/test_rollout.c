@@ -403,6 +403,8 @@ static Brood__Command *random_manifest(GRand *random)
                           policy, shape, g_rand_int_range(random, 0, 3), after);
 }
 
+static const char *sealing_key; /* that of the leader; NULL: it has none */
+
 static Brood__Command *random_service_request(GRand *random)
 {
     return service_request(
@@ -452,7 +454,7 @@ static void random_move(GRand *random)
     else if (dice < 36) ask(kind ? put_child(name, "9") : delete_supervisor("shop"));
     else if (dice < 39)
         ask(child_request(name, (Brood__ChildRequest__Kind)(kind + dice % 2), NULL));
-    else if (dice < 46) ask(random_service_request(random));
+    else if (dice < 46) ask(sealed_by(sealing_key, random_service_request(random)));
     else if (dice < 49) ask(random_node_command(random));
     else if (dice < 52) ask(assign(state, name, NULL));
     else if (state_child(state, name) != NULL) bring_up(name);
@@ -466,6 +468,38 @@ START_TEST(whatever_happens_a_deployment_ends_by_its_deadlines)
     for (int i = 0; i < 20; i++)
         DO(deployment_timeout(current, state_revision(state), state_revision(state)));
     ck_assert_msg(!g_str_has_prefix(picture(), "running"), "%s", picture());
+}
+END_TEST
+
+/* The course of random rollouts, with a re-seal after every few moves. For g_free. */
+static char *course_with_reseals(guint32 seed, bool changes_key)
+{
+    static const char *const keys[] = {"FIRSTKEY", "OTHERKEY"};
+    g_autoptr(GRand) random = g_rand_new_with_seed(seed);
+    GString *course = g_string_new(NULL);
+    sealing_key = keys[0];
+    DO(sealed_by(sealing_key, service_request("{'name':'web','kind':'secrets','spec':"
+                                              "{'name':'web','secrets':{'KEY':'first'}}}")));
+    for (int round = 1; round <= 30; round++) {
+        for (int i = 0; i < 5; i++)
+            random_move(random);
+        sealing_key = keys[changes_key ? round % 2 : 0];
+        DO(reseal_stored(state, sealing_key));
+        g_autoptr(GByteArray) bytes = bytes_of(state);
+        const char *unused = sealing_key == keys[0] ? keys[1] : keys[0];
+        ck_assert_ptr_null(memmem(bytes->data, bytes->len, unused, strlen(unused)));
+        g_string_append_printf(course, "%s\n", picture());
+    }
+    sealing_key = NULL;
+    return g_string_free(course, FALSE);
+}
+
+START_TEST(replacing_the_secrets_key_does_not_change_the_course_of_rollouts)
+{
+    g_autofree char *expected = course_with_reseals((guint32)_i, false);
+    tear_down(), set_up();
+    g_autofree char *found = course_with_reseals((guint32)_i, true);
+    ck_assert(strcmp(found, expected) == 0);
 }
 END_TEST
 
@@ -505,6 +539,8 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, deployments_are_bounded);
     tcase_add_loop_test(tests, whatever_happens_a_deployment_ends_by_its_deadlines, 0,
                         seeds != NULL ? atoi(seeds) : 15);
+    tcase_add_loop_test(tests, replacing_the_secrets_key_does_not_change_the_course_of_rollouts, 0,
+                        seeds != NULL ? atoi(seeds) : 5);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,5 +1,4 @@
-/* The keys of the servers, the refusal of plain secrets, and re-sealing. The state machine has no
- * key, so any bytes can stand for a sealed value. */
+/* The keys of the servers, the refusal of plain secrets, and re-sealing. */
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/limits.h"
@@ -8,8 +7,6 @@
 #include "raft_fsm/sealed_secrets.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
-
-#define TAG "0123456789abcdef" /* SECRET_TAG_BYTES */
 
 /* `keys` is the content of a JSON array. */
 static void report_keys(unsigned id, const char *keys)
@@ -37,21 +34,6 @@ static void all_report_keys(const char *keys)
         report_keys(id, keys);
 }
 
-/* As a leader with this key proposes it; NULL: without a key. */
-static Brood__Command *sealed(const char *key, Brood__Command *command)
-{
-    size_t count;
-    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
-    for (size_t i = 0; key != NULL && i < count; i++) {
-        Brood__Secret *secret = specs[i]->secrets[0]->value;
-        g_autofree char *plain = secret_text(secret);
-        char *value = g_strconcat(plain, TAG, NULL);
-        secret_set_value(secret, value, strlen(value));
-        secret->sealed_with = g_strdup(key);
-    }
-    return command;
-}
-
 static Brood__Command *shop_with(const char *value)
 {
     return apply_manifest("{'supervisor':'shop','update':{},'children':["
@@ -68,29 +50,6 @@ static Brood__Command *db_with(unsigned number)
     message_free(put->put_child->spec);
     put->put_child->spec = message_of(&brood__child_spec__descriptor, text);
     return put;
-}
-
-static void add_item(const char *name, const Brood__SecretEntry *secret, void *data)
-{
-    Brood__ResealSecrets *reseal = data;
-    (void)name;
-    Brood__ResealSecrets__Item *item = message_new(&brood__reseal_secrets__item__descriptor);
-    char *value =
-        g_strdup_printf("%.*s%s", (int)secret_size(secret->value), secret->value->value.data, TAG);
-    item->digest = secret_digest(secret);
-    item->value = (ProtobufCBinaryData){strlen(value), (uint8_t *)value};
-    reseal->items = g_renew(Brood__ResealSecrets__Item *, reseal->items, reseal->n_items + 1);
-    reseal->items[reseal->n_items++] = item;
-}
-
-static Brood__Command *reseal_with(const char *key)
-{
-    Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = BROOD__COMMAND__KIND_RESEAL_SECRETS;
-    command->reseal_secrets = message_new(&brood__reseal_secrets__descriptor);
-    command->reseal_secrets->key = g_strdup(key);
-    state_each_secret(state, add_item, command->reseal_secrets);
-    return command;
 }
 
 static void describe_secret(const char *name, const Brood__SecretEntry *secret, void *text)
@@ -128,15 +87,15 @@ START_TEST(a_reseal_reaches_every_copy_of_a_secret_and_changes_nothing_else)
 {
     const char *old = _i == 0 ? "OLDKEY" : NULL;
     if (old != NULL) all_report_keys("'OLDKEY'");
-    DO(sealed(old, shop_with("one")));
+    DO(sealed_by(old, shop_with("one")));
     pass("web-0"), pass("web-1"), pass("web-2"), pass("db");
-    DO(sealed(old, shop_with("two")));
+    DO(sealed_by(old, shop_with("two")));
     pass("web-0");
     ck_assert(g_str_has_prefix(picture(), "running"));
     all_report_keys("'NEWKEY'");
     g_autofree char *before = meaning();
 
-    DO(reseal_with("NEWKEY"));
+    DO(reseal_stored(state, "NEWKEY"));
     g_autofree char *after = meaning();
     ck_assert_str_eq(after, before);
     ck_assert(!state_mentions("OLDKEY"));
@@ -156,7 +115,7 @@ END_TEST
 
 START_TEST(a_reseal_reaches_the_last_good_generation_beyond_the_history)
 {
-    DO(sealed("OLDKEY", db_with(0)));
+    DO(sealed_by("OLDKEY", db_with(0)));
     bring_up("db");
     for (unsigned i = 2; i < LIMIT_GENERATIONS + 5; i++)
         DO(apply_manifest("{'update':{},'children':[{'name':'db','command':['%u']}]}", i));
@@ -166,7 +125,7 @@ START_TEST(a_reseal_reaches_the_last_good_generation_beyond_the_history)
     ck_assert_ptr_null(history_find(list, 2));
     all_report_keys("'NEWKEY'");
     g_autofree char *before = meaning();
-    DO(reseal_with("NEWKEY"));
+    DO(reseal_stored(state, "NEWKEY"));
     g_autofree char *after = meaning();
     ck_assert_str_eq(after, before);
     ck_assert(!state_mentions("OLDKEY"));
@@ -175,10 +134,10 @@ END_TEST
 
 START_TEST(a_reseal_is_refused_unless_all_servers_seal_with_its_key)
 {
-    DO(sealed("OLDKEY", db_with(0)));
+    DO(sealed_by("OLDKEY", db_with(0)));
     all_report_keys("'NEWKEY','OLDKEY'");
     report_keys(2, "'OLDKEY','NEWKEY'");
-    struct apply_result result = apply(state, reseal_with("NEWKEY"));
+    struct apply_result result = apply(state, reseal_stored(state, "NEWKEY"));
     ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
     ck_assert_ptr_nonnull(strstr(result.fault.detail, "server 2 has"));
     apply_result_clear(&result);
@@ -191,10 +150,11 @@ START_TEST(a_plain_secret_is_refused_once_a_server_or_a_stored_secret_has_a_key)
 {
     DO(db_with(0));
     if (_i == 0) report_keys(1, "'KEY'"), report_keys(2, "'KEY'");
-    else DO(sealed("KEY", db_with(1)));
+    else DO(sealed_by("KEY", db_with(1)));
     Brood__Command *commands[] = {
         db_with(2), shop_with("plain"),
-        service_request("{'name':'web','kind':'secrets','spec':{'secrets':{'KEY':'plain'}}}")};
+        service_request("{'name':'web','kind':'secrets',"
+                        "'spec':{'name':'web','secrets':{'KEY':'plain'}}}")};
     for (size_t i = 0; i < G_N_ELEMENTS(commands); i++) {
         struct apply_result result = apply(state, commands[i]);
         ck_assert_int_eq(result.fault.code, FAULT_CONFLICT);
