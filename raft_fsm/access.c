@@ -5,6 +5,7 @@
 #include "model/spec/spec_privilege.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/era.h"
 #include "raft_fsm/fsm.h"
 #include <string.h>
 
@@ -676,6 +677,20 @@ static bool may_revoke(struct trial *trial, const char *id)
                       trial->token->name));
 }
 
+/* To confirm the tokens is to vouch for all of them, so the caller must be able to list them. */
+static bool may_confirm_tokens(struct trial *trial)
+{
+    for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
+         other = state_token_after(trial->state, other->token->id)) {
+        if (token_revision(other->token) < state_era(trial->state).index &&
+            !token_outlasts(trial->token, other->token))
+            return fault_set(trial->fault, FAULT_FORBIDDEN, "/confirm_tokens",
+                             "the token '%s' expires before one that it would confirm",
+                             trial->token->name);
+    }
+    return true;
+}
+
 static bool drains_or_cordons(const Brood__NodeChange *change)
 {
     if (change->kind == BROOD__NODE_CHANGE__KIND__PATCH)
@@ -716,6 +731,9 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
         return token_allows_anywhere(trial->token, DEPLOY) || may_all(trial, DEPLOY);
     case BROOD__COMMAND__KIND_CREATE_TOKEN: return may_create(trial, command->create_token->token);
     case BROOD__COMMAND__KIND_REVOKE_TOKEN: return may_revoke(trial, command->revoke_token->id);
+    case BROOD__COMMAND__KIND_PUT_CLUSTER:
+        return may_all(trial, ADMIN) &&
+               (!command->put_cluster->confirm_tokens || may_confirm_tokens(trial));
     default: return may_all(trial, ADMIN);
     }
 }
@@ -751,8 +769,9 @@ bool access_command(const struct state *state, const Brood__Command *command, st
                fault_set(fault, FAULT_FORBIDDEN, "",
                          "the token is good only for the agent of node '%s'", token->name);
     }
-    if (token_allows_all(token, ADMIN) && command->kind_case != BROOD__COMMAND__KIND_REVOKE_TOKEN)
-        return true;
+    bool depends_on_lifetime = command->kind_case == BROOD__COMMAND__KIND_REVOKE_TOKEN ||
+                               command->kind_case == BROOD__COMMAND__KIND_PUT_CLUSTER;
+    if (token_allows_all(token, ADMIN) && !depends_on_lifetime) return true;
     struct trial trial = {state, token, fault, NULL};
     bool allowed = user_may(&trial, command);
     g_clear_pointer(&trial.groups, g_hash_table_unref);

@@ -4,6 +4,7 @@
 #include "model/limits.h"
 #include "raft_fsm/access.h"
 #include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/era.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
@@ -230,6 +231,20 @@ START_TEST(an_admin_with_an_expiry_reaches_no_token_that_outlives_it)
 }
 END_TEST
 
+START_TEST(an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list)
+{
+    g_autofree char *brief =
+        made(create_token("{'name':'a','ttl_ms':60000,'rules':[{'right':'admin','scope':'all'}]}"));
+    DO(era_command_new(state, state_at_ms(state), NULL));
+    g_free(made(create_token("{'name':'later','rules':[{'right':'read','scope':'all'}]}")));
+    FORBIDDEN(by_token(brief, put_settings("{'confirm_tokens':true}")));
+    DO(by_token(brief, put_settings("{'rebalance':'on_join'}")));
+    DO(revoke_token(ci));
+    DO(by_token(brief, put_settings("{'confirm_tokens':true}")));
+    ck_assert(state_era(state).tokens_confirmed);
+}
+END_TEST
+
 START_TEST(of_two_who_hold_one_join_token_one_joins)
 {
     g_autofree char *join = made(create_token("{'name':'n1','kind':'join'}"));
@@ -329,6 +344,7 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, a_manifest_that_prunes_cannot_supersede_a_foreign_rollout);
     tcase_add_test(tests, a_token_cannot_remove_or_regroup_a_child_of_another_user);
     tcase_add_test(tests, an_admin_with_an_expiry_reaches_no_token_that_outlives_it);
+    tcase_add_test(tests, an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list);
     tcase_add_test(tests, of_two_who_hold_one_join_token_one_joins);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
     tcase_add_test(tests, a_full_table_gives_up_only_what_has_expired_and_still_revokes);
