@@ -139,8 +139,10 @@ static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *w
                  server == NULL    ? "not there"
                  : server->awaited ? "announced, but was not started"
                                    : server->role);
-    for (size_t i = 0; i < cluster->n_alarms; i++)
-        fprintf(stderr, "brood: alarm: %s\n", cluster->alarms[i]->detail);
+    for (size_t i = 0; i < cluster->n_alarms; i++) {
+        g_autofree char *detail = text_for_terminal(cluster->alarms[i]->detail);
+        fprintf(stderr, "brood: alarm: %s\n", detail);
+    }
     return EXIT_TIMED_OUT;
 }
 
