@@ -47,21 +47,37 @@ def check_token_ends_during_a_rollout(cluster):
 
 @scenario(closed=True, servers=1, agents=1)
 def running_commands_follow_their_token_file_and_tell_its_end_from_a_refusal(cluster):
-    source, result, file = (
-        pathlib.Path(cluster.directory, name) for name in ("in", "out", "lb.token")
+    source, result, speech, file = (
+        pathlib.Path(cluster.directory, name) for name in ("in", "out", "speech", "lb.token")
     )
+    seconds, dns_port = 20 * cluster.slow, str(cluster.port + 5)
+
+    def follow(name, *arguments):
+        return start(cluster, name, *arguments, "--token-file", file)
+
+    def resolve(name):
+        return call("dig", "-r", "@127.0.0.1", "-p", dns_port, "+short", f"{name}.brood")
 
     def add_member(name, members):
         cluster.put({"name": name, "command": ["/bin/sleep", "600"], "groups": ["web"]})
-        wait_until(f"{name} is listed", lambda: result.read_text() == members, 20 * cluster.slow)
-        wait_until(f"{name} has events", lambda: name in events.log_text(), 20 * cluster.slow)
+        with speech.open("a") as appended:
+            print(name, file=appended)
+        wait_until(f"{name} is listed", lambda: result.read_text() == members, seconds)
+        wait_until(f"{name} has events", lambda: name in events.log_text(), seconds)
+        wait_until(f"{name} is output", lambda: logs.log_text().split() == members.split(), seconds)
+        wait_until(f"{name} is in DNS", lambda: "127." in resolve(name), seconds)
 
     old = new_token(cluster, "lb", "read all")
     file.write_text(old["secret"])
     source.write_text("{{#group web}}{{name}} {{/group}}")
     result.write_text("")
-    template = start(cluster, "template", "template", source, result, "--token-file", file)
-    events = start(cluster, "events", "events", "-f", "--token-file", file)
+    speech.write_text("")
+    cluster.put({"name": "talker", "command": ["/usr/bin/tail", "-n", "+1", "-f", str(speech)]})
+    template = follow("template", "template", source, result)
+    events = follow("events", "events", "-f")
+    logs = follow("logs", "logs", "-f", "talker")
+    dns = follow("dns", "dns", "--listen", f"127.0.0.1:{dns_port}")
+    wait_until("it listens", lambda: "serving" in dns.log_text(), seconds)
     add_member("first", "first ")
     pid = cluster.child("first")["pid"]
     replace_as_documented(cluster, old["id"])
