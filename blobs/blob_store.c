@@ -141,9 +141,10 @@ bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind
     bool admitted = !full && (kind == BLOB_COPY || own < CALLER_TRANSFERS);
     if (admitted) g_queue_push_tail(transfers, (char *)caller);
     g_mutex_unlock(&store->mutex);
-    return admitted ||
-           fault_set(fault, FAULT_THROTTLED, "", "%d blobs%s are on their way already",
-                     full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS, full ? "" : " of this caller");
+    return admitted || fault_set(fault, FAULT_THROTTLED, "",
+                                 "too many blob transfers: %d%s are already in progress",
+                                 full ? LIMIT_BLOB_TRANSFERS : CALLER_TRANSFERS,
+                                 full ? "" : " from this client");
 }
 
 void blob_store_end_transfer(struct blob_store *store, enum blob_transfer kind, const char *caller)
@@ -196,8 +197,8 @@ bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size
     g_mutex_unlock(&store->mutex);
     return (within_limit && fits) ||
            fault_set(fault, FAULT_LIMIT, "",
-                     "server %" G_GUINT64_FORMAT " has no room for %" G_GUINT64_FORMAT
-                     " more bytes %s; 'brood blobs' shows which may be removed",
+                     "server %" G_GUINT64_FORMAT " has no space for %" G_GUINT64_FORMAT
+                     " more bytes %s; 'brood blobs' shows which blobs can be deleted",
                      store->options.server_id, size,
                      within_limit ? "on its disk" : "within --blob-store-size");
 }
@@ -223,7 +224,7 @@ static struct file *commit_claimed(struct blob_store *store, const char *temp_pa
 {
     g_autofree char *path = blob_store_path(store, sum);
     g_autofree char *data_dir = g_path_get_dirname(store->folder);
-    bool committed = (rename(temp_path, path) == 0 || fail_errno(error, "make", path)) &&
+    bool committed = (rename(temp_path, path) == 0 || fail_errno(error, "create", path)) &&
                      new_file_sync_folder(store->folder, error) &&
                      new_file_sync_folder(data_dir, error);
     if (!committed) return NULL;
@@ -284,7 +285,7 @@ static struct file *copy_claimed(struct blob_store *store, const struct blob_cop
     if (file == NULL) {
         unlink(temp_path);
         fault_set(fault, error_is(error, ERROR_INVALID) ? FAULT_NOT_FOUND : FAULT_UNAVAILABLE, "",
-                  "server %" G_GUINT64_FORMAT " cannot get the blob %.12s from another: %s",
+                  "server %" G_GUINT64_FORMAT " cannot copy blob %.12s from another server: %s",
                   store->options.server_id, copy->sum, error->message);
     }
     blob_store_release(store, copy->size);
@@ -299,8 +300,9 @@ bool blob_store_fetch(struct blob_store *store, const struct blob_copy *copy, st
             ? record_file(store, copy->sum, copy->size)
             : copy_claimed(store, copy, fault);
     if (file != NULL) file->asked_index = MAX(file->asked_index, copy->asked_index);
-    bool good = file != NULL && (file->size == copy->size ||
-                                 fault_set(fault, FAULT_INVALID, "", "the blob has another size"));
+    bool good = file != NULL &&
+                (file->size == copy->size ||
+                 fault_set(fault, FAULT_INVALID, "", "the size does not match the stored blob"));
     unclaim(store, copy->sum);
     return good;
 }
@@ -320,8 +322,8 @@ static void scrub(struct blob_store *store, const char *sum, struct file *file)
         record_file(store, sum, summed_file_size(found));
     } else if (!untried && !file->damaged) {
         file->damaged = true;
-        g_warning("the file of the blob %s is damaged, and is copied again: %s", sum,
-                  found != NULL ? "it has another sum" : error->message);
+        g_warning("blob %s is damaged and will be copied again: %s", sum,
+                  found != NULL ? "checksum mismatch" : error->message);
     }
     summed_file_close(found);
 }

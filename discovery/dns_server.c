@@ -256,7 +256,7 @@ static const char *start_listening(struct dns_server *server, const char *listen
     int number = address_split(listen, host, port) ? address_read_port(port) : 0;
     if (number == 0 || (uv_ip4_addr(host, number, &address.v4) != 0 &&
                         uv_ip6_addr(host, number, &address.v6) != 0))
-        return "write a numeric address and a port, such as 127.0.0.1:53 or [::1]:53";
+        return "expected a numeric address and a port, such as 127.0.0.1:53 or [::1]:53";
     int code = uv_udp_bind(&server->udp, &address.any, 0);
     if (code == 0) code = uv_udp_recv_start(&server->udp, lend_datagram, on_datagram);
     if (code == 0) code = uv_tcp_bind(&server->listener, &address.any, 0);
@@ -282,7 +282,7 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     server->hosts = host_cache_open(servers.loop, on_updated, server);
     const char *why = start_listening(server, listen);
     if (why == NULL) return server;
-    error_set(error, ERROR_FAILED, "listen on '%s': %s", listen, why);
+    error_set(error, ERROR_FAILED, "cannot listen on '%s': %s", listen, why);
     dns_server_close(server);
     return NULL;
 }

@@ -71,9 +71,9 @@ static void store_result(struct host_cache *cache, struct lookup *lookup)
     entry->refresh_ms = uv_now(cache->loop) + REFRESH_MS;
     if (lookup->code != 0 && !entry->warned) {
         g_autofree char *shown = g_strescape(entry->name, NULL);
-        g_warning("look up the host '%s': %s", shown,
+        g_warning("cannot resolve host '%s': %s", shown,
                   is_host_name(entry->name) ? gai_strerror(lookup->code)
-                                            : "it is neither an IP address nor a host name");
+                                            : "not a valid IP address or host name");
     }
     entry->warned = lookup->code != 0;
     if (lookup->addresses != NULL) {

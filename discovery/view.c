@@ -210,7 +210,7 @@ static bool log_error(struct watch *watch, const struct call_response *response)
         return false;
     view->error_logged_ms = now_ms;
     g_warning("%s%s: %s", watch->server, watch->path,
-              why != NULL ? why : "this is no answer of a brood server");
+              why != NULL ? why : "the response is not from a brood server");
     return true;
 }
 
@@ -244,7 +244,7 @@ static void publish(struct watch *watch, unsigned status)
 {
     struct view *view = watch->view;
     endpoints_succeeded(view->options.endpoints);
-    if (view->outage_logged) g_message("%s answers", watch->server);
+    if (view->outage_logged) g_message("server %s is responding again", watch->server);
     view->outage_logged = watch->failing = false;
     if (status == 200) prove(watch);
     else g_ptr_array_set_size(watch->gathered, 0);

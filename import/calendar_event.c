@@ -80,8 +80,9 @@ const char *calendar_event_parse(struct import *import, const char *text,
     }
     if (strchr(text, '~') != NULL) return "a cron expression cannot count from the end of a month";
     const char **parts = text_match(import, text_format(import, "%s ", text), pattern);
-    if (parts == NULL) return "its syntax is not supported";
-    if (strcmp(or_else(parts[YEAR], "*"), "*") != 0) return "a cron expression has no year";
+    if (parts == NULL) return "the syntax is not supported";
+    if (strcmp(or_else(parts[YEAR], "*"), "*") != 0)
+        return "a cron expression cannot specify a year";
 
     *event = (struct calendar_event){
         .cron.values = {[CRON_MINUTE] = parse_numbers(import, or_else(parts[MINUTE], "0"), 0, 59),
@@ -97,12 +98,12 @@ const char *calendar_event_parse(struct import *import, const char *text,
     bool is_valid = event->seconds != 0;
     for (int i = 0; i < CRON_FIELDS; i++)
         is_valid = is_valid && event->cron.values[i] != 0;
-    if (!is_valid) return "its syntax is not supported";
+    if (!is_valid) return "the syntax is not supported";
     if (cron_parse(text_keep(import, cron_format(&event->cron)), &(struct cron){0}, "", NULL))
         return NULL;
     return *parts[WEEKDAYS] != '\0'
                ? "a cron expression cannot require both a day of the week and a day of the month"
-               : "that date does not exist";
+               : "the date does not exist";
 }
 
 bool calendar_event_merge(struct calendar_event *event, const struct calendar_event *other)

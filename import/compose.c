@@ -4,14 +4,17 @@
 
 static const struct loss_rule rules[] = {
     {"x-* extends container_name expose init pull_policy deploy.mode", LOSS_NONE, NULL},
-    {"ports", LOSS_LOST, "nothing is mapped: it listens on the node's own ports; see --docker"},
+    {"ports", LOSS_LOST,
+     "ports are not mapped, so the program listens directly on the node; see --docker"},
     {"volumes tmpfs devices", LOSS_LOST,
-     "nothing is mounted: it sees the node's files; see --docker"},
-    {"networks links", LOSS_LOST, "services do not find each other by these names; see brood dns"},
-    {"secrets configs", LOSS_LOST, "these files are not made; see secrets and artifacts"},
+     "nothing is mounted, so the program uses the node's file system; see --docker"},
+    {"networks links", LOSS_LOST,
+     "services cannot reach each other by these names; see 'brood dns'"},
+    {"secrets configs", LOSS_LOST,
+     "these files are not created; use the spec's secrets or artifacts"},
     {"read_only cap_drop security_opt", LOSS_UNCONFINED,
-     "it runs without; see sandbox, or --docker"},
-    {"logging", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
+     "the program runs without this restriction; set sandbox, or use --docker"},
+    {"logging", LOSS_NOTE, "brood stores the output in its own log; run 'brood logs' to read it"},
     {"privileged tty stdin_open oom_kill_disable attach", LOSS_LOST,
      "brood has no such setting; check whether the program needs it"},
     LOSS_RULE_UNKNOWN,
@@ -80,14 +83,14 @@ static const char *take_text(struct service *service, const char *key)
 {
     const cJSON *value = take(service, key);
     if (value != NULL && !cJSON_IsString(value))
-        import_fail(service->import, "%s: %s is no single value", service->child->original, key);
+        import_fail(service->import, "%s: '%s' must be a single value", service->child->original,
+                    key);
     return cJSON_GetStringValue(value);
 }
 
 static void refuse(const struct service *service, const char *key)
 {
-    import_fail(service->import, "%s: compose refuses this value of %s", service->child->original,
-                key);
+    import_fail(service->import, "%s: invalid value for '%s'", service->child->original, key);
 }
 
 /* -1 is no limit. */
@@ -126,7 +129,7 @@ static cJSON *take_words(struct service *service, const char *key)
     if (text == NULL) refuse(service, key);
     if (text != NULL && *text != '\0') {
         draft_lose(service->child, LOSS_NOTE, key,
-                   "compose drops all from the unquoted %c on, and so does the import", *text);
+                   "everything from the unquoted '%c' onward is dropped, as compose does", *text);
     }
     return words;
 }
@@ -140,7 +143,8 @@ static cJSON *convert_environment(struct service *service)
         bool optional = text_among(json_string(file, "required"), "false");
         if (optional && !file_exists(import, "/", path)) continue;
         if (json_member(file, "format") != NULL)
-            draft_lose(service->child, LOSS_LOST, "env_file", "format is ignored; check env");
+            draft_lose(service->child, LOSS_LOST, "env_file",
+                       "'format' is ignored; check the imported env");
         compose_read_variables(service->compose, file_text(import, path), env);
     }
     for (const cJSON *item = tree_first(take(service, "environment")); item; item = item->next) {
@@ -171,11 +175,12 @@ static void convert_program(struct service *service)
     const cJSON *build = take(service, "build"), *image = take(service, "image") ?: build;
     if (*(list_text(words, 0) ?: "-") == '-') {
         draft_lose(child, LOSS_REFUSED, "image",
-                   "only the image knows its program; --docker wraps it in docker run");
+                   "the command is defined only in the image; use --docker to run the service with "
+                   "'docker run'");
     } else if (image != NULL) {
         draft_lose(child, LOSS_LOST, image->string,
-                   "brood runs no images; install the program on the nodes%s, or use --docker",
-                   entrypoint == NULL ? ", mind the image's ENTRYPOINT" : "");
+                   "brood does not run images; install the program on the nodes%s, or use --docker",
+                   entrypoint == NULL ? " and check the image's ENTRYPOINT" : "");
     }
     draft_set(child, "command", words, "entrypoint and command");
     draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
@@ -212,7 +217,7 @@ static const char *resolve_volume(struct service *service, const char *volume)
                            parts[2]);
     }
     draft_lose(service->child, LOSS_LOST, "volumes",
-               "compose knows '%s' by another name or path; take that from docker inspect",
+               "compose uses a different name or path for '%s'; look it up with 'docker inspect'",
                parts[1]);
     return volume;
 }
@@ -226,7 +231,8 @@ static void add_option(struct service *service, cJSON *words, const char *key, c
     for (const cJSON *item = tree_first(value); item != NULL; item = item->next) {
         const char *text = item->valuestring;
         if (text == NULL) {
-            draft_lose(service->child, LOSS_LOST, key, "write its long form as --%s", option);
+            draft_lose(service->child, LOSS_LOST, key,
+                       "the long syntax is not imported; add --%s to the command", option);
             continue;
         }
         if (cJSON_IsObject(value)) text = text_format(import, "%s=%s", item->string, text);
@@ -251,7 +257,7 @@ static void convert_container(struct service *service, const cJSON *env)
     const char *image = take_text(service, "image");
     if (image == NULL || *image == '-') {
         draft_lose(child, LOSS_REFUSED, "image",
-                   "brood builds none; build it, and name it in image");
+                   "brood does not build images; build the image and set 'image'");
         return;
     }
     cJSON *words = docker_words(import, "run --rm --name"),
@@ -273,13 +279,13 @@ static void convert_container(struct service *service, const cJSON *env)
     json_put(remove, "command", cJSON_Duplicate(docker_words(import, "rm --force"), true));
     cJSON_AddTrueToObject(remove, "ignore_failure");
     cJSON_AddItemToArray(hooks, remove);
-    draft_set(child, "hooks.before_start", hooks, "a container outlives a killed docker run");
-    draft_set(child, "hooks.after_stop", hooks, "likewise");
-    draft_set_text(child, "partition", "hold", "the fence cannot end a container");
-    draft_lose(
-        child, LOSS_LOST, "image",
-        "the container is outside brood's cgroup and compose's network; keep it on one node, "
-        "and add --network if it calls other services by name");
+    draft_set(child, "hooks.before_start", hooks,
+              "removes a container that a killed 'docker run' left behind");
+    draft_set(child, "hooks.after_stop", hooks, "also removes the container after a stop");
+    draft_set_text(child, "partition", "hold", "the fence cannot stop a container");
+    draft_lose(child, LOSS_LOST, "image",
+               "the container runs outside brood's cgroup and compose's network; keep the child on "
+               "one node, and add --network if it connects to other services by name");
 }
 
 /* -------------------------------------------------------------------- life */
@@ -305,9 +311,9 @@ static void convert_health(struct service *service)
         text_among(list_text(test, 0), "NONE"))
         return;
     if (!import->options->healthchecks) {
-        draft_lose(
-            child, LOSS_NOTE, "healthcheck",
-            "left out: docker only marks a failure, brood would restart; see --healthchecks");
+        draft_lose(child, LOSS_NOTE, "healthcheck",
+                   "not imported, because brood restarts an unhealthy child while docker only "
+                   "marks it; use --healthchecks to import it");
         return;
     }
     judge_keys(child, check, "healthcheck", "test disable interval timeout retries start_period");
@@ -349,7 +355,8 @@ static void convert_life(struct service *service)
         double retries = text_integer(strchr(restart, ':') + 1, 10);
         if (isnan(retries)) refuse(service, "restart");
         if (retries > 0) draft_set_retries(child, retries, NAN, restart);
-        draft_lose(child, LOSS_NOTE, "restart", "docker counts all failures, brood those in a row");
+        draft_lose(child, LOSS_NOTE, "restart",
+                   "brood counts only consecutive failures, while docker counts all failures");
     }
     if (signal != NULL) {
         double number = text_signal(text_keep(service->import, g_ascii_strup(signal, -1)));
@@ -363,7 +370,8 @@ static void convert_life(struct service *service)
         list_append(child->after, item->string);
         judge_keys(child, item, "depends_on", "condition required");
         if (text_among(json_string(item, "condition"), "service_healthy"))
-            draft_lose(child, LOSS_LOST, "depends_on", "to wait for its health, set ready of %s",
+            draft_lose(child, LOSS_LOST, "depends_on",
+                       "brood does not wait for the health check; set 'ready' in the spec of %s",
                        item->string);
     }
 }
@@ -413,8 +421,9 @@ static void read_service(struct compose *compose, const cJSON *keys)
         if (!text_among(item->valuestring, "false") || !loss_rules_know(rules, item->string))
             draft_lose_by_rule(child, rules, item->string);
     for (const cJSON *name = compose->unset->child; name != NULL; name = name->next)
-        draft_lose(child, LOSS_NOTE, name->valuestring,
-                   "not set, so empty in this file; see --env");
+        draft_lose(
+            child, LOSS_NOTE, name->valuestring,
+            "the variable is not set and was replaced by an empty string; set it with --env");
 }
 
 void compose_read(struct import *import, const char *text)

@@ -90,14 +90,14 @@ static const char *substitute(struct compose *compose, const char *inside, const
     struct import *import = compose->import;
     const char **parts = text_match(import, inside, "(?s)^([A-Za-z_]\\w*)(?:(:?)([-+?])(.*))?$");
     if (parts == NULL || depth > DEPTH_MAX) {
-        import_fail(import, "a ${…} is malformed; a plain $ is written $$");
+        import_fail(import, "invalid ${…} expression; write $$ for a literal $");
         return "";
     }
     const char *value = json_string(compose->variables, parts[1]) ?: json_string(more, parts[1]);
     bool set = value != NULL && (*parts[2] != ':' || *value != '\0');
     if (*parts[3] == (set ? '+' : '-')) return interpolate(compose, parts[4], more, depth + 1);
     if (!set && *parts[3] == '?')
-        import_fail(import, "%s is required; set it with --env NAME=VALUE", parts[1]);
+        import_fail(import, "variable %s is required; set it with --env NAME=VALUE", parts[1]);
     if (!set && *parts[3] == '\0') list_append(compose->unset, parts[1]);
     return value ?: "";
 }
@@ -163,7 +163,7 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
         const char **parts = text_match(
             import, text, "^(?:#.*|(?:export[ \t]+)?([][\\w.-]+)[ \t]*(?:([=:])[ \t]*|\n|$))");
         if (parts == NULL) {
-            import_fail(import, "a line of an environment file is not NAME=VALUE");
+            import_fail(import, "invalid line in an environment file: expected NAME=VALUE");
             return;
         }
         text += strlen(parts[0]);
@@ -176,7 +176,8 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
         char first = *text;
         if (first == '"' || first == '\'') {
             text = read_quoted(text, value);
-            if (text == NULL) import_fail(import, "a quote is open in the value of %s", parts[1]);
+            if (text == NULL)
+                import_fail(import, "unterminated quote in the value of %s", parts[1]);
         } else {
             text += g_string_append_len(value, text, (gssize)strcspn(text, "\n"))->len;
             char *comment = strstr(value->str, " #");
@@ -194,13 +195,15 @@ void compose_read_variables(struct compose *compose, const char *text, cJSON *en
 static void make_map(struct import *import, cJSON *service, const char *key)
 {
     const cJSON *list = json_member(service, key);
-    if (cJSON_IsString(list)) import_fail(import, "%s: %s is no list or map", service->string, key);
+    if (cJSON_IsString(list))
+        import_fail(import, "%s: '%s' must be a list or a map", service->string, key);
     if (!cJSON_IsArray(list)) return;
     cJSON *map = cJSON_CreateObject();
     for (const cJSON *item = list->child; item != NULL; item = item->next) {
         g_auto(GStrv) parts = g_strsplit(item->valuestring ?: "", "=", 2);
         if (parts[0] == NULL)
-            import_fail(import, "%s: an item of %s is no text", service->string, key);
+            import_fail(import, "%s: the items of '%s' must be non-empty strings", service->string,
+                        key);
         else json_put(map, parts[0], parts[1] ? cJSON_CreateString(parts[1]) : cJSON_CreateNull());
     }
     json_put(service, key, map);
@@ -246,8 +249,8 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
     cJSON *file = tree_first(documents), *services = json_member(file, "services");
     if (error != NULL) import_fail(import, "%s: %s", path_name(path), error->message);
     if (json_member(file, "include") != NULL || cJSON_GetArraySize(documents) > 1)
-        import_fail(import,
-                    "for include or several documents: docker compose config | brood import -");
+        import_fail(import, "'include' and multiple YAML documents are not supported; run 'docker "
+                            "compose config | brood import -'");
     if (!cJSON_IsObject(services) || import->error != NULL) return map_new(import);
     /* A service reports the volumes, networks, secrets and configs that it uses. */
     for (const cJSON *item = file->child; item != NULL; item = item->next)
@@ -257,7 +260,7 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
     interpolate_tree(compose, services);
     for (cJSON *service = services->child; service != NULL; service = service->next)
         if (cJSON_IsObject(service)) normalise(import, service, path_directory(import, path));
-        else import_fail(import, "the service '%s' is not a map", service->string);
+        else import_fail(import, "service '%s' must be a map", service->string);
     return services;
 }
 
@@ -280,7 +283,7 @@ static cJSON *extend(struct compose *compose, const char *path, const cJSON *ser
     struct import *import = compose->import;
     const cJSON *service = json_member(services, name), *extends = json_member(service, "extends");
     if (service == NULL || depth > DEPTH_MAX)
-        import_fail(import, "extends: '%s' does not exist, or extends itself", name);
+        import_fail(import, "extends: service '%s' does not exist or extends itself", name);
     if (import->error != NULL) return map_new(import);
     if (extends == NULL) return tree_copy(import, service);
     if (json_string(extends, "file") != NULL) {

@@ -59,11 +59,14 @@ static void convert_command(struct draft *child, const char *shell, const char *
         while (text != NULL && *text != '\0')
             list_append(command, read_until_percent(import, &text, "%"));
         draft_lose(child, LOSS_NOTE, "%",
-                   "as in cron, it ends the command, and the rest of the line is its input");
+                   "as in cron, this character ends the command, and the rest of the line becomes "
+                   "its standard input");
     }
     draft_set(child, "command", command, place);
     if (text_matches(script, "&\\s*$"))
-        draft_lose(child, LOSS_LOST, "&", "no process outlives a job; run it in the foreground");
+        draft_lose(child, LOSS_LOST, "&",
+                   "background processes are stopped when the job exits; run the command in the "
+                   "foreground");
 }
 
 static void convert_environment(const struct crontab *crontab, struct draft *child,
@@ -73,19 +76,25 @@ static void convert_environment(const struct crontab *crontab, struct draft *chi
     const char *mail = json_string(crontab->variables, "MAILTO");
     const char *home = json_string(crontab->variables, "HOME");
     if (home == NULL) home = user_home(import, crontab->root, user);
-    draft_set_text(child, "user", user, crontab->names_users ? "its entry" : "the crontab's owner");
+    draft_set_text(child, "user", user,
+                   crontab->names_users ? "the user of the entry" : "the crontab's owner");
     if (home == NULL)
         draft_lose(child, LOSS_LOST, "HOME",
-                   "cron starts it in the home of %s, who is not in /etc/passwd; set cwd", user);
+                   "cron starts the job in the home directory of user '%s', who is not in "
+                   "/etc/passwd; set cwd",
+                   user);
     else if (file_exists(import, "/", text_format(import, "%s%s", crontab->root, home)))
-        draft_set_text(child, "cwd", home, "cron starts it in its home");
-    else draft_lose(child, LOSS_NOTE, "HOME", "its home does not exist here, so cwd is not set");
-    draft_set(child, "env", crontab->variables, "cron's defaults, and the variables above it");
+        draft_set_text(child, "cwd", home, "cron starts jobs in the home directory");
+    else
+        draft_lose(child, LOSS_NOTE, "HOME",
+                   "the home directory does not exist on this machine, so cwd is not set");
+    draft_set(child, "env", crontab->variables,
+              "cron's defaults, and the variables set above the entry");
     draft_lose(child, LOSS_NOTE, "environment",
                "cron may also pass the variables of /etc/environment; add them with --env");
     if (g_strcmp0(mail, "") != 0)
         draft_lose(child, mail == NULL ? LOSS_NOTE : LOSS_LOST, "MAILTO",
-                   "brood mails no output; see brood runs and brood logs");
+                   "brood does not send output by mail; use 'brood runs' and 'brood logs'");
 }
 
 static void convert_schedule(const struct crontab *crontab, struct draft *child, const char *times,
@@ -97,8 +106,8 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
     struct fault fault;
     if (strcmp(expression, "@reboot") == 0) {
         draft_lose(child, LOSS_LOST, expression,
-                   "it runs once when it is applied, and not after each boot; if it is a daemon, "
-                   "set restart: permanent");
+                   "the job runs once when the manifest is applied, not after each boot; for a "
+                   "daemon, set restart: permanent");
         return;
     }
     if (!cron_parse(expression, &(struct cron){0}, "", &fault)) {
@@ -107,16 +116,18 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
     }
     draft_set_cron(child, expression, zone, crontab->root, place);
     draft_set_text(child, "schedule.missed", "skip", "cron does not catch up");
-    draft_lose(child, LOSS_NOTE, "overlap",
-               "brood skips a due time while the previous run lasts; cron starts another run");
+    draft_lose(
+        child, LOSS_NOTE, "overlap",
+        "brood skips a run if the previous run is still in progress, while cron starts another");
     if (zone != NULL)
         draft_lose(child, LOSS_NOTE, "CRON_TZ",
-                   "brood follows it as cronie does; Debian's cron ignores it");
+                   "brood applies this time zone, as cronie does; Debian's cron ignores it");
     if (text_matches(expression, "(?i)(?<!sun|0)-sun"))
         draft_lose(child, LOSS_LOST, place,
                    "Debian's cron never matches a range that ends in 'sun', but brood does");
     if (json_member(crontab->variables, "RANDOM_DELAY") != NULL)
-        draft_lose(child, LOSS_LOST, "RANDOM_DELAY", "brood adds no delay; choose another minute");
+        draft_lose(child, LOSS_LOST, "RANDOM_DELAY",
+                   "brood does not add a random delay; to spread load, choose another minute");
 }
 
 /* Returns the times, the user (or "") and the command as groups 1 to 3, or NULL. */
@@ -171,12 +182,12 @@ static void read_entry(const struct crontab *crontab, const char *line, const ch
     const char *user = crontab->names_users ? parts[2] : crontab->owner;
     if (user == NULL) {
         draft_lose(child, LOSS_REFUSED, "user",
-                   "the crontab's owner is not known; pass --name USER, or --format cron.d if each "
-                   "entry names a user");
+                   "the owner of the crontab is unknown; pass --name USER, or --format cron.d if "
+                   "each entry names a user");
         return;
     }
     convert_schedule(crontab, child, parts[1], place);
-    draft_set_text(child, "restart", "temporary", "it is a job");
+    draft_set_text(child, "restart", "temporary", "a cron entry is a job");
     convert_command(child, json_string(crontab->variables, "SHELL"), parts[3], place);
     convert_environment(crontab, child, user);
     /* Such as a package manager's backup, "name.dpkg-old". */

@@ -37,7 +37,8 @@ struct draft *draft_new(struct import *import, const char *name)
                    text_format(import, "from %s (%s)", child->path, child->format));
     g_ptr_array_add(import->children, child);
     if (import->children->len > LIMIT_MANIFEST_CHILDREN)
-        import_fail(import, "a manifest may have %d children", LIMIT_MANIFEST_CHILDREN);
+        import_fail(import, "the manifest exceeds the limit of %d children",
+                    LIMIT_MANIFEST_CHILDREN);
     if (import->is_disabled) draft_leave_out(child, "not enabled");
     return child;
 }
@@ -82,10 +83,12 @@ void draft_set_delay(struct draft *child, double delay_ms, const char *why)
 void draft_set_retries(struct draft *child, double retries, double early_ms, const char *why)
 {
     /* With 0, brood would not restart it after a long run either. */
-    if (retries < 1) draft_lose(child, LOSS_NOTE, "retries", "brood tries once more");
+    if (retries < 1)
+        draft_lose(child, LOSS_NOTE, "retries",
+                   "brood restarts the child at least once before giving up");
     draft_set_number(child, "retries", MAX(retries, 1), why);
     draft_set_number(child, "backoff.reset_after_ms", ceil(early_ms),
-                     "a run of this length begins the count of retries again");
+                     "a run of this length resets the retry count");
 }
 
 static const char *rlimit_text(struct import *import, double value)
@@ -112,12 +115,13 @@ void draft_set_exit_codes(struct draft *child, const cJSON *codes, const char *k
     for (const cJSON *item = codes->child; item != NULL; item = item->next) {
         double code = text_integer(item->valuestring, 10);
         if (code >= 0 && code <= 255) cJSON_AddItemToArray(numbers, cJSON_CreateNumber(code));
-        else import_fail(child->import, "%s: '%.64s' is no exit code", key, item->valuestring);
+        else import_fail(child->import, "%s: invalid exit code '%.64s'", key, item->valuestring);
     }
     draft_set(child, "success_exit_codes", numbers, key);
     if (codes->child != NULL && !list_has(codes, "0")) {
         draft_lose(child, LOSS_LOST, key,
-                   "to brood 0 is always a success; to restart after it, set restart: permanent");
+                   "brood always treats exit code 0 as success; to restart after it, set restart: "
+                   "permanent");
     }
 }
 
@@ -171,39 +175,44 @@ void draft_omit(struct draft *child, const char *key, const char *text)
 void draft_leave_out(struct draft *child, const char *key)
 {
     if (child->import->options->all) {
-        draft_lose(child, LOSS_LOST, key, "brood starts it; run brood stop after brood apply");
+        draft_lose(child, LOSS_LOST, key,
+                   "brood starts this child although it was disabled; run 'brood stop' after "
+                   "'brood apply'");
         return;
     }
     draft_omit(child, key,
-               text_format(child->import, "left out, as %s does not start it; --all imports it",
+               text_format(child->import,
+                           "not imported, because %s does not start it; use --all to import it",
                            child->format));
 }
 
 void draft_note_once(struct draft *child, const char *key)
 {
     draft_lose(child, LOSS_NOTE, key,
-               "it is a job, which runs when it is applied and not at each boot; move a step that "
-               "every start needs to hooks.before_start");
+               "imported as a job, which runs when the manifest is applied, not at each boot; if "
+               "every start needs this step, move it to hooks.before_start");
 }
 
 void draft_note_taken_for_job(struct draft *child, const char *key)
 {
-    draft_lose(child, LOSS_NOTE, key,
-               "taken for a job, even with --permanent: it ends for good when its node reboots, "
-               "and a rollout waits for it to complete; for a daemon, set restart: permanent");
+    draft_lose(
+        child, LOSS_NOTE, key,
+        "imported as a job, even with --permanent, so it is not restarted after a node reboot and "
+        "a rollout waits for it to complete; for a daemon, set restart: permanent");
 }
 
 void draft_note_inherited(struct draft *child)
 {
     draft_lose(child, LOSS_NOTE, "environment",
-               "it inherited its supervisor's variables, and by default its user; pass variables "
-               "with --env NAME, and check user");
+               "the program no longer inherits the environment or the user of its former "
+               "supervisor; pass variables with --env NAME, and check 'user'");
 }
 
 bool draft_keeps_default(struct draft *child, const char *key, const char *difference)
 {
     if (child->import->options->defaults) return true;
-    draft_lose(child, LOSS_NOTE, key, "%s; --defaults keeps %s's way", difference, child->format);
+    draft_lose(child, LOSS_NOTE, key, "%s; use --defaults to keep the behaviour of %s", difference,
+               child->format);
     return false;
 }
 

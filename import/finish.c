@@ -10,7 +10,7 @@ static void convert_options(struct draft *child, const cJSON *environment)
         const char *name = text_format(import, "%.*s", (int)strcspn(*given, "="), *given);
         const char *value = json_string(environment, name);
         if (value == NULL || !text_matches(name, "^\\w+$"))
-            import_fail(import, "--env: the variable '%s' is not set", name);
+            import_fail(import, "--env: variable '%s' is not set", name);
         /* A container inherits nothing, and the file's own value wins. */
         else if (!text_among(child->format, "compose") &&
                  !json_member(json_member(child->spec, "env"), name))
@@ -35,7 +35,7 @@ static const char *find_data(const cJSON *spec)
         if (text_matches(item->valuestring, "^/var/lib/.")) return "it writes below /var/lib";
     }
     return text_matches(json_string_or_empty(spec, "cwd"), "^/var/lib/.")
-               ? "it works below /var/lib"
+               ? "its working directory is below /var/lib"
                : NULL;
 }
 
@@ -58,10 +58,9 @@ static void judge_restart(struct draft *child)
         draft_set_text(child, "restart", "permanent", "--permanent");
         return;
     }
-    draft_lose(
-        child, LOSS_NOTE, "restart",
-        "a temporary child also ends for good when its node reboots, is drained or loses its "
-        "lease, and a rollout waits for it to complete; for a daemon, use --permanent");
+    draft_lose(child, LOSS_NOTE, "restart",
+               "a temporary child is also not restarted after a node reboot, a drain or a lease "
+               "expiry, and a rollout waits for it to complete; for a daemon, use --permanent");
 }
 
 /* By way of its text, because an escape can put any byte into a string. */
@@ -108,12 +107,13 @@ static void claim_names(struct draft *child, GHashTable *names)
         } else if (other->path != child->path && cJSON_Compare(other->spec, child->spec, true)) {
             child->left_out = true; /* its file was both named and included */
         } else {
-            draft_lose(child, LOSS_REFUSED, "name", "'%s' is also in %s; rename one of them", name,
-                       other->path);
+            draft_lose(child, LOSS_REFUSED, "name",
+                       "'%s' is also defined in %s; rename one of them", name, other->path);
         }
     }
     if (g_hash_table_size(names) > LIMIT_MANIFEST_CHILDREN)
-        import_fail(import, "a manifest may have %d children", LIMIT_MANIFEST_CHILDREN);
+        import_fail(import, "the manifest exceeds the limit of %d children",
+                    LIMIT_MANIFEST_CHILDREN);
 }
 
 /* ------------------------------------------------------------------- order */
@@ -135,24 +135,24 @@ static void place(struct order *order, struct draft *child)
         struct draft *first = g_hash_table_lookup(order->originals, item->valuestring);
         if (first == NULL) {
             draft_lose(child, LOSS_NOTE, item->valuestring,
-                       "not imported, so brood does not wait for it");
+                       "this dependency is not imported, so brood does not wait for it");
             continue;
         }
         place(order, first);
         const char *obstacle =
             !g_ptr_array_find(order->sorted, first, NULL)
-                ? "they wait for each other; drop one order"
+                ? "the dependencies form a cycle; remove one of them"
             : json_member(first->spec, "schedule") != NULL
-                ? "a job with a schedule is not ordered; make sure that their times do not overlap"
-            : order->has_temporary_daemon
-                ? "`after` would take daemons that are never restarted for jobs; use --permanent"
-                : NULL;
+                ? "a scheduled job cannot be a dependency; make sure that the runs do not overlap"
+            : order->has_temporary_daemon ? "with 'after', daemons that have restart: temporary "
+                                            "would be treated as jobs; use --permanent"
+                                          : NULL;
         if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
         else
-            draft_lose(child, LOSS_LOST, item->valuestring, "brood does not wait for it: %s",
-                       obstacle);
+            draft_lose(child, LOSS_LOST, item->valuestring,
+                       "brood does not wait for this dependency: %s", obstacle);
     }
-    draft_set(child, "after", after, "the order of their starts");
+    draft_set(child, "after", after, "the start order");
     g_ptr_array_add(order->sorted, child);
 }
 
@@ -162,7 +162,9 @@ static void invert_before(const struct order *order, struct draft *child)
     for (const cJSON *item = child->before->child; item != NULL; item = item->next) {
         struct draft *later = g_hash_table_lookup(order->originals, item->valuestring);
         if (later != NULL) list_append(later->after, child->original);
-        else draft_lose(child, LOSS_NOTE, item->valuestring, "not imported, so it does not wait");
+        else
+            draft_lose(child, LOSS_NOTE, item->valuestring,
+                       "this service is not imported, so it does not wait for the child");
     }
 }
 

@@ -35,7 +35,8 @@ static const struct format *format_named(struct import *import, const char *name
         if (g_strcmp0(format->name, name) == 0) return format;
         list_append(names, format->name);
     }
-    import_fail(import, "the format is unknown; --format takes %s", list_join(import, names, ", "));
+    import_fail(import, "unknown format; --format must be one of %s",
+                list_join(import, names, ", "));
     return NULL;
 }
 
@@ -71,7 +72,8 @@ static void read_as(struct import *import, const char *path, const char *found, 
     const struct format *format = format_named(import, import->options->format ?: found);
     if (import->error != NULL) return;
     if ((format->read == service_directory_read) != (text == NULL)) {
-        import_fail(import, "%s takes a %s", format->name, text == NULL ? "file" : "directory");
+        import_fail(import, "format %s requires a %s", format->name,
+                    text == NULL ? "file" : "directory");
         return;
     }
     guint before = import->children->len;
@@ -79,7 +81,7 @@ static void read_as(struct import *import, const char *path, const char *found, 
     format->read(import, text);
     if (import->children->len > before && text_matches(text, "[^\n}\\]]$")) {
         draft_lose(import->children->pdata[import->children->len - 1], LOSS_NOTE, path_name(path),
-                   "the file ends within a line; check that it was not cut short");
+                   "the file does not end with a newline; check that it is not truncated");
     }
 }
 
@@ -180,7 +182,7 @@ static void read_directory(struct import *import, const char *directory)
     for (const cJSON *entry = others->child; entry != NULL; entry = entry->next)
         if (is_unread(import, entry->valuestring, has_services, units))
             import_lose(import, path_name(entry->valuestring),
-                        "it is not imported; check whether a service needs it");
+                        "not imported; check whether a service needs it");
 }
 
 /* A timer or path unit stands for the service that it starts. */
@@ -192,8 +194,9 @@ static const char *service_of_trigger(struct import *import, const char *path)
     const cJSON *directories = unit_directories(import, path_directory(import, path));
     const char *service =
         text_matches(name, "^[^/]+\\.service$") ? unit_find(import, directories, name) : NULL;
-    if (*name == '\0') import_fail(import, "it is empty or masked");
-    if (service == NULL) import_fail(import, "it starts %s, which is not a service here", name);
+    if (*name == '\0') import_fail(import, "the unit is empty or masked");
+    if (service == NULL)
+        import_fail(import, "the unit starts %s, but no such service was found", name);
     return service ?: path;
 }
 
@@ -218,5 +221,5 @@ void import_path(struct import *import, const char *given)
         else read_directory(import, path);
     }
     import->path = path;
-    if (import->children->len == before) import_fail(import, "there is no service in it");
+    if (import->children->len == before) import_fail(import, "no services found");
 }

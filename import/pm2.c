@@ -12,13 +12,15 @@ static const struct loss_rule rules[] = {
     {"pmx automation trace source_map_support force", LOSS_LOST,
      "brood has no such setting; check whether the program needs it"},
     {"wait_ready listen_timeout shutdown_with_message", LOSS_LOST,
-     "process.send does not exist without pm2; guard its use, and set ready to tcp or http"},
+     "process.send is not available without pm2; call it only if it is defined, and set ready.type "
+     "to tcp or http"},
     {"max_memory_restart", LOSS_LOST,
-     "pm2 looks every 30 s and restarts; limits.memory_bytes kills at once, so set it higher"},
-    {"watch", LOSS_LOST, "brood watches no files; run brood restart after a change"},
+     "pm2 checks memory every 30s and then restarts the app; use limits.memory_bytes with a higher "
+     "value, because that limit kills immediately"},
+    {"watch", LOSS_LOST, "brood does not watch files; run 'brood restart' after a change"},
     {"out output out_file out_log err error err_file error_file err_log error_log log log_file "
      "log_type log_date_format merge_logs combine_logs disable_logs time",
-     LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
+     LOSS_NOTE, "brood stores the output in its own log; run 'brood logs' to read it"},
     LOSS_RULE_UNKNOWN,
 };
 
@@ -53,7 +55,7 @@ static const char *get(struct import *import, const cJSON *app, const char *key)
 static double get_ms(struct import *import, const cJSON *app, const char *key)
 {
     double ms = text_integer(get(import, app, key) ?: "0", 10);
-    if (!(ms >= 0)) import_fail(import, "%s: pm2 takes only a number of milliseconds", key);
+    if (!(ms >= 0)) import_fail(import, "'%s' must be a number of milliseconds", key);
     return ms;
 }
 
@@ -93,7 +95,8 @@ static const char *find_in_path(struct draft *child, const char *script)
         const char *found = list_text(file_find(import, item->valuestring, script), 0);
         if (found != NULL) return found;
     }
-    draft_lose(child, LOSS_LOST, "script", "it is neither in cwd nor on the PATH; write its path");
+    draft_lose(child, LOSS_LOST, "script",
+               "the script was not found in cwd or in PATH; use its full path");
     return script;
 }
 
@@ -106,7 +109,8 @@ static void convert_command(struct draft *child, const cJSON *app)
     if (strchr(script, ' ') != NULL) {
         words = words_of_script(import, "bash", script);
         if (json_member(app, "args") != NULL)
-            draft_lose(child, LOSS_NOTE, "args", "pm2 ignores them if script has a blank");
+            draft_lose(child, LOSS_NOTE, "args",
+                       "ignored, as in pm2, because 'script' contains a space");
     } else {
         bool in_path =
             strpbrk(script, "/.") == NULL && tree_first(file_find(import, cwd, script)) == NULL;
@@ -120,16 +124,18 @@ static void convert_command(struct draft *child, const cJSON *app)
         }
         if (g_str_has_prefix(interpreter, "node@"))
             draft_lose(child, LOSS_LOST, "interpreter",
-                       "brood does not ask nvm; write node's path");
+                       "brood does not use nvm; use the full path of node");
         list_append(words, program);
         list_extend(words, get_words(import, app, "args"));
     }
     draft_set(child, "command", words, "interpreter, script and args");
     if (given != NULL || *script != '/' || import->options->defaults)
-        draft_set_text(child, "cwd", cwd, given != NULL ? "cwd" : "where the import was called");
+        draft_set_text(child, "cwd", cwd,
+                       given != NULL ? "cwd" : "the directory in which the import was run");
     if (given == NULL || *given != '/') {
         draft_lose(child, LOSS_NOTE, "cwd",
-                   "pm2's paths start where it was called; import from there, and check cwd");
+                   "pm2 resolves paths relative to the directory in which it was run; run the "
+                   "import there, and check cwd");
     }
     const char *user = get(import, app, "user"), *group = get(import, app, "gid");
     if (group != NULL) user = text_format(import, "%s:%s", user ?: "root", group);
@@ -146,7 +152,7 @@ static void convert_environment(struct draft *child, const cJSON *app, int insta
         const char *profile = item->string + strlen("env_");
         const char *const *chosen = (const char *const *)import->options->profile;
         if (chosen != NULL && g_strv_contains(chosen, profile)) map_extend(given, item);
-        else draft_lose(child, LOSS_NOTE, item->string, "only --profile %s takes it", profile);
+        else draft_lose(child, LOSS_NOTE, item->string, "imported only with --profile %s", profile);
     }
     for (const cJSON *item = given->child; item != NULL; item = item->next)
         map_set(env, item->string, as_text(import, item));
@@ -160,7 +166,7 @@ static void convert_environment(struct draft *child, const cJSON *app, int insta
     }
     map_set(env, json_string(app, "instance_var") ?: "NODE_APP_INSTANCE",
             text_format(import, "%d", instance));
-    draft_set(child, "env", env, "env as text, and what pm2 adds for the instance");
+    draft_set(child, "env", env, "env, and the variables that pm2 adds for the instance");
     draft_note_inherited(child);
 }
 
@@ -174,12 +180,12 @@ static void convert_retries(struct draft *child, const cJSON *app, double delay_
     bool is_set = starts != NULL || uptime != NULL;
     if (grows || isnan(count) || isnan(early_ms)) {
         draft_lose(child, is_set ? LOSS_LOST : LOSS_NOTE, "max_restarts",
-                   "brood goes on trying; to give up, set retries");
+                   "brood keeps restarting the child; to limit restarts, set retries");
     } else if ((count - 1) * delay_ms < count * early_ms &&
-               (is_set || draft_keeps_default(
-                              child, "max_restarts",
-                              "pm2 gives up after 16 early exits, brood backs off and goes on"))) {
-        draft_set_retries(child, count - 1, early_ms, "max_restarts, less the first start");
+               (is_set || draft_keeps_default(child, "max_restarts",
+                                              "pm2 gives up after 16 early exits, while brood "
+                                              "keeps restarting with backoff"))) {
+        draft_set_retries(child, count - 1, early_ms, "max_restarts, minus the first start");
     }
 }
 
@@ -200,16 +206,18 @@ static bool convert_cron(struct draft *child, const cJSON *app)
     if (expression == NULL) return false;
     if (!cron_parse(expression, &(struct cron){0}, "", &fault)) {
         draft_lose(child, LOSS_LOST, "cron_restart",
-                   "the job has no schedule, and runs once when it is applied: %s", fault.detail);
+                   "the job has no schedule, and runs once when the manifest is applied: %s",
+                   fault.detail);
         return true;
     }
     const char *zone = json_string(import_environment(child->import), "TZ");
     draft_set_cron(child, expression, text_matches(zone, "^[A-Z]") ? zone : NULL, "",
                    "cron_restart");
-    draft_set_text(child, "schedule.overlap", "replace", "pm2 restarts it even if it runs");
+    draft_set_text(child, "schedule.overlap", "replace",
+                   "pm2 restarts the app even if it is running");
     draft_set_text(child, "schedule.missed", "skip", "pm2 does not catch up");
     draft_lose(child, LOSS_NOTE, "cron_restart",
-               "it first runs at its first due time; pm2 also runs it when it is started");
+               "the job first runs at its next scheduled time, while pm2 also runs it at startup");
     return true;
 }
 
@@ -228,8 +236,8 @@ static void convert_life(struct draft *child, const cJSON *app)
         draft_set_exit_codes(child, codes, "stop_exit_codes");
         if (get_cron(import, app) != NULL)
             draft_lose(child, LOSS_LOST, "cron_restart",
-                       "only a job has a schedule; add one that runs brood restart, or set "
-                       "autorestart: false if this is a job");
+                       "only jobs can have a schedule; add a job that runs 'brood restart', or set "
+                       "autorestart: false if this app is a job");
     }
     double first_ms = get_ms(import, app, growing), delay_ms = get_ms(import, app, "restart_delay");
     if (first_ms > 0) {
@@ -248,9 +256,11 @@ static void convert_life(struct draft *child, const cJSON *app)
     if (stop_ms > 0) draft_set_number(child, "shutdown_ms", stop_ms, "kill_timeout");
     else draft_set_number(child, "shutdown_ms", 1600, "pm2's default for kill_timeout");
     const cJSON *tree = json_member(app, "treekill");
-    if (tree != NULL ? cJSON_IsTrue(tree)
-                     : draft_keeps_default(child, "treekill",
-                                           "pm2 signals all processes, brood the main one first"))
+    if (tree != NULL
+            ? cJSON_IsTrue(tree)
+            : draft_keeps_default(
+                  child, "treekill",
+                  "pm2 signals all processes at once, while brood signals the main process first"))
         draft_set_text(child, "stop_mode", "all", "treekill");
     if (cJSON_IsFalse(json_member(app, "autostart"))) draft_leave_out(child, "autostart");
 }
@@ -265,9 +275,10 @@ static void judge_cluster(struct draft *child, const cJSON *app)
     if (!cluster || text_matches(json_string(app, "increment_var"), "PORT")) return;
     bool has_port = json_member(json_member(child->spec, "env"), "PORT") != NULL ||
                     text_matches(list_join(child->import, command, " "), " --port\\b");
-    draft_lose(child, has_port ? LOSS_REFUSED : LOSS_LOST, "instances",
-               "in cluster mode they share a port, which children cannot; give each its own with "
-               "increment_var: PORT, and put a proxy in front");
+    draft_lose(
+        child, has_port ? LOSS_REFUSED : LOSS_LOST, "instances",
+        "pm2's cluster mode shares one port among the instances, which brood does not support; "
+        "give each instance a port with increment_var: PORT, and put a proxy in front");
 }
 
 static void read_app(struct import *import, cJSON *app)
@@ -278,7 +289,7 @@ static void read_app(struct import *import, cJSON *app)
     }
     const char *script = json_string(app, "script");
     if (script == NULL) {
-        import_fail(import, "the app '%s' has no script", get(import, app, "name") ?: "");
+        import_fail(import, "app '%s': 'script' is required", get(import, app, "name") ?: "");
         return;
     }
     const char **stem = text_match(import, path_name(script), "^(.+)\\.");
@@ -294,10 +305,11 @@ static void read_app(struct import *import, cJSON *app)
         convert_life(child, app);
         if (count > 1) judge_cluster(child, app);
         if (requested <= 0)
-            draft_lose(child, LOSS_NOTE, "instances", "counted by this machine's processors");
+            draft_lose(child, LOSS_NOTE, "instances",
+                       "the number of instances is based on the CPU count of this machine");
         for (const cJSON *item = app->child; item != NULL; item = item->next) {
             if (text_among(item->string, "autostart autorestart treekill") && !cJSON_IsBool(item))
-                draft_lose(child, LOSS_LOST, item->string, "write true or false, without quotes");
+                draft_lose(child, LOSS_LOST, item->string, "must be true or false, without quotes");
             if (!cJSON_IsFalse(item) || !loss_rules_know(rules, item->string))
                 draft_lose_by_rule(child, rules, item->string);
         }
@@ -316,14 +328,14 @@ static cJSON *parse(struct import *import, const char *text)
         !text_matches(text, "module\\.exports|export default")) {
         file = tree_first(tree_keep(import, yaml_parse_foreign(text, NULL, NULL, &error)));
     } else if (import->machine->evaluate == NULL) {
-        import_fail(import, "%s; if you trust the file, --evaluate runs it with node",
-                    like_json ? fault.detail : "it is a program");
+        import_fail(import, "%s; if you trust the file, use --evaluate to run it with node",
+                    like_json ? fault.detail : "the file is a JavaScript program");
     } else {
         g_autoptr(GString) exported = import->machine->evaluate(import->path, &error);
         if (exported != NULL)
             file = tree_keep(import, json_parse(exported->str, exported->len, &fault));
     }
-    if (file == NULL) import_fail(import, "%s", error != NULL ? error->message : "it has no apps");
+    if (file == NULL) import_fail(import, "%s", error != NULL ? error->message : "no apps found");
     return file;
 }
 

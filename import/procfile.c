@@ -24,7 +24,8 @@ static bool read_honcho_variable(struct import *import, cJSON *env, const char *
     const char **parts = text_match(import, line, "^\\s*([A-Za-z_]\\w*)\\s*=(.*)");
     if (parts == NULL) return false;
     const cJSON *words = words_split(import, &parts[2], QUOTING_HONCHO);
-    if (parts[2] == NULL) import_fail(import, ".env: a quote is open in %s", parts[1]);
+    if (parts[2] == NULL)
+        import_fail(import, ".env: unterminated quote in the value of %s", parts[1]);
     g_autoptr(GString) value = g_string_new(list_join(import, words, ""));
     g_string_replace(value, "\\n", "\n", 0);
     g_string_replace(value, "\\t", "\t", 0);
@@ -46,7 +47,7 @@ static const char *replace_as_foreman(struct draft *child, const char *text, con
         if (size > 0 && (quote == '\'' || strspn(at + 1, NAME_LETTERS) > size ||
                          strpbrk(variable->valuestring, quote ? "\"$`" : "'\"$`;&|<>") != NULL)) {
             draft_lose(child, LOSS_NOTE, variable->string,
-                       "foreman puts its value into the command's text, and so did the import");
+                       "the value was substituted into the command, as foreman does");
             g_string_append(result, variable->valuestring);
             at += size;
             continue;
@@ -69,7 +70,8 @@ static double count_of(struct import *import, const char *formation, const char 
     double count = formation != NULL && is_foreman(import) ? 0 : 1;
     for (const cJSON *item = text_split(import, formation, ", ")->child; item; item = item->next) {
         const char **parts = text_match(import, item->valuestring, "^(.+)=(\\d+)$");
-        if (parts == NULL) import_fail(import, "a formation is a list such as all=1,web=2");
+        if (parts == NULL)
+            import_fail(import, "invalid formation: expected a list such as all=1,web=2");
         else if (strcmp(parts[1], type) == 0) return text_integer(parts[2], 10);
         else if (strcmp(parts[1], "all") == 0) count = text_integer(parts[2], 10);
     }
@@ -85,8 +87,9 @@ static const char *with_exec(struct draft *child, const char *script)
 #undef QUOTED
     const char **parts = text_match(child->import, script, plain);
     if (parts == NULL && !text_matches(script, "\\bexec\\s")) {
-        draft_lose(child, LOSS_NOTE, "command",
-                   "a shell gets its signals; put exec in front of its last program");
+        draft_lose(
+            child, LOSS_NOTE, "command",
+            "signals go to the shell instead of the program; put 'exec' before the last command");
     }
     if (parts == NULL || strchr(parts[3], '=') != NULL ||
         text_among(parts[3], "exec . : ! source eval command cd exit export set wait read #*"))
@@ -100,7 +103,8 @@ static void convert_release(struct draft *child)
     child->is_job = true;
     draft_set_text(child, "restart", "temporary", "the release phase");
     draft_lose(child, LOSS_NOTE, "release",
-               "it is a job that the others wait for, as on Heroku; foreman treats it like them");
+               "imported as a job that the other processes wait for, as on Heroku; foreman runs it "
+               "as an ordinary process");
 }
 
 static void read_type(struct import *import, const char *type, const char *command, cJSON *env,
@@ -117,7 +121,8 @@ static void read_type(struct import *import, const char *type, const char *comma
         const char *script = is_foreman(import) ? replace_as_foreman(child, command, env) : command;
         draft_set(child, "command", words_of_script(import, "/bin/sh", with_exec(child, script)),
                   "run by a shell");
-        draft_set(child, "env", env, ".env; PORT grows by 100 a type and by 1 an instance");
+        draft_set(child, "env", env,
+                  ".env; PORT increases by 100 per process type and by 1 per instance");
         draft_set_text(child, "cwd", path_directory(import, import->path),
                        "the Procfile's directory");
         draft_set_text(child, "restart", "permanent", "as in foreman's exports");

@@ -57,7 +57,7 @@ void import_charge(struct import *import, size_t bytes)
 bool import_allows(struct import *import, size_t items)
 {
     if (items > ITEMS_MAX)
-        import_fail(import, "it has more than %d lines, words or keys", ITEMS_MAX);
+        import_fail(import, "the input exceeds the limit of %d lines, words or keys", ITEMS_MAX);
     return items <= ITEMS_MAX;
 }
 
@@ -317,9 +317,9 @@ const char *file_text(struct import *import, const char *path)
     import->path = path;
     if (bytes == NULL) import_fail(import, "%s", error->message);
     else if (bytes->len > IMPORT_FILE_BYTES)
-        import_fail(import, "it is larger than %u KiB", IMPORT_FILE_BYTES >> 10);
+        import_fail(import, "the file is larger than %u KiB", IMPORT_FILE_BYTES >> 10);
     else if (strlen(bytes->str) != bytes->len)
-        import_fail(import, "it contains zero bytes; if it is UTF-16, convert it with iconv");
+        import_fail(import, "the file contains NUL bytes; if it is UTF-16, convert it with iconv");
     else text = decode(import, bytes->str);
     import->path = outer;
     return import->error == NULL ? text : "";

@@ -143,7 +143,7 @@ struct loss_rule {
     enum loss_kind kind;
     const char *text;
 };
-#define LOSS_UNKNOWN "the import does not know it; check whether the program needs it"
+#define LOSS_UNKNOWN "unknown or unsupported setting; check whether the program needs it"
 #define LOSS_RULE_UNKNOWN {"*", LOSS_LOST, LOSS_UNKNOWN}
 void draft_lose_by_rule(struct draft *child, const struct loss_rule *rules, const char *key);
 /* Whether a row other than the last one has the key. */

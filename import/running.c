@@ -107,8 +107,8 @@ static void compare_commands(struct unit *unit, const char *shown, const char *k
     }
     if (cJSON_Compare(loaded, written, true)) return;
     draft_lose(unit->child, LOSS_REFUSED, key,
-               "systemd has loaded another command than the files have; restore them, or run "
-               "systemctl daemon-reload");
+               "the command that systemd has loaded differs from the unit files; restore the "
+               "files, or run 'systemctl daemon-reload'");
 }
 
 void import_running(struct import *import, const char *shown)
@@ -120,7 +120,8 @@ void import_running(struct import *import, const char *shown)
     import->path = *fragment == '/' ? fragment : name;
     struct unit *unit = unit_new(import, name);
     if (*fragment != '/' || !file_exists(import, "/", fragment)) {
-        draft_lose(unit->child, LOSS_REFUSED, name, "it has no unit file; see systemctl status");
+        draft_lose(unit->child, LOSS_REFUSED, name,
+                   "unit file not found; check 'systemctl status'");
         return;
     }
     unit_parse(unit, fragment, file_text(import, fragment));
@@ -130,12 +131,13 @@ void import_running(struct import *import, const char *shown)
         compare_commands(unit, shown, key->valuestring);
     if (text_among(property(import, shown, "NeedDaemonReload"), "yes")) {
         draft_lose(unit->child, LOSS_LOST, "NeedDaemonReload",
-                   "its files have changed, so rarer settings may not be those in force; run "
-                   "systemctl daemon-reload");
+                   "the unit files have changed since systemd loaded them, so some imported "
+                   "settings may differ from the active ones; run 'systemctl daemon-reload'");
     }
     if (import->options->require == NULL) {
         draft_lose(unit->child, LOSS_NOTE, "placement",
-                   "it may be placed on any node; --require keeps it where its files are");
+                   "the child may be placed on any node; use --require to keep it on the node that "
+                   "has its files");
     }
     override_settings(unit, shown);
     unit_convert(unit);
@@ -144,7 +146,8 @@ void import_running(struct import *import, const char *shown)
                        text_matches(triggers, "^(\\S+\\.timer ?)+$");
     if (*triggers != '\0' && !is_imported) {
         draft_lose(unit->child, LOSS_LOST, "TriggeredBy",
-                   "%s can start it, and brood has no such trigger; stop and mask that too",
+                   "the service is also triggered by %s, which brood does not support; stop and "
+                   "mask the trigger too",
                    triggers);
     }
 }

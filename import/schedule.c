@@ -23,7 +23,7 @@ void draft_set_cron(struct draft *child, const char *expression, const char *zon
     zone = zone ?: zone_of_tree(import, root) ?: zone_of_tree(import, "");
     if (zone == NULL && file_exists(import, "/", "/etc/localtime"))
         draft_lose(child, LOSS_LOST, "/etc/localtime",
-                   "it does not name the local time zone, so UTC applies; set schedule.time_zone");
+                   "cannot determine the local time zone, so UTC is used; set schedule.time_zone");
     child->is_job = true;
     draft_set_text(child, "schedule.cron", expression, why);
     if (zone == NULL || text_among(zone, "UTC Etc/UTC")) return;

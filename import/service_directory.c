@@ -5,12 +5,12 @@
 /* For the entries of the directory, by their names. */
 #define COMMON_RULES                                                                               \
     {"run finish down env data supervise README*", LOSS_NONE, NULL},                               \
-        {"log", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"}
+        {"log", LOSS_NOTE, "brood stores the output in its own log; run 'brood logs' to read it"}
 
 static const struct loss_rule runit_rules[] = {
     COMMON_RULES,
-    {"control", LOSS_LOST, "its scripts are not run; set stop_signal or reload instead"},
-    {"check", LOSS_NOTE, "only sv ran it; it could become ready.command"},
+    {"control", LOSS_LOST, "control scripts are not run; set stop_signal or reload instead"},
+    {"check", LOSS_NOTE, "the check script is not run; consider using it as ready.command"},
     LOSS_RULE_UNKNOWN,
 };
 
@@ -20,9 +20,10 @@ static const struct loss_rule s6_rules[] = {
      "dependencies.d consumer-for pipeline-name",
      LOSS_NONE, NULL},
     {"notification-fd", LOSS_LOST,
-     "that descriptor is not open; remove its use from run, and set ready"},
-    {"producer-for", LOSS_NOTE, "brood keeps the output itself; read it with brood logs"},
-    {"max-death-tally", LOSS_NOTE, "it limits nothing by itself, and is left out"},
+     "brood does not open this descriptor; remove its use from the run script, and set 'ready'"},
+    {"producer-for", LOSS_NOTE,
+     "brood stores the output in its own log; run 'brood logs' to read it"},
+    {"max-death-tally", LOSS_NOTE, "not imported, because this setting has no effect by itself"},
     LOSS_RULE_UNKNOWN,
 };
 
@@ -47,7 +48,8 @@ static void convert_environment(struct draft *child, const char *run)
             if (value->str[i] == '\0') value->str[i] = '\n';
         map_set(env, path_name(path->valuestring), g_string_truncate(value, size)->str);
     }
-    draft_set(child, "env", env, text_format(import, "%s, which run reads again", use[1]));
+    draft_set(child, "env", env,
+              text_format(import, "%s, which the run script also reads", use[1]));
 }
 
 /* The content of one of s6's files with a single value; empty if it is missing. */
@@ -64,10 +66,12 @@ static void convert_s6_longrun(struct draft *child, const char *run)
     if (timeout_ms > 0) draft_set_number(child, "shutdown_ms", timeout_ms, "timeout-kill");
     if (*read_setting(child, "consumer-for") == '\0') return;
     if (text_matches(run, "\\b(s6-log|logutil-service)\\b"))
-        draft_omit(child, "consumer-for", "left out, as brood keeps the output itself");
+        draft_omit(child, "consumer-for",
+                   "this logger is not imported, because brood stores the output in its own log");
     else
-        draft_lose(child, LOSS_REFUSED, "consumer-for",
-                   "brood pipes no child into another; write the pipeline as one command");
+        draft_lose(
+            child, LOSS_REFUSED, "consumer-for",
+            "brood does not support pipes between children; write the pipeline as one command");
 }
 
 /* The command of a hook that runs `finish` with its arguments: the exit code and 0, or else -1 (for
@@ -96,7 +100,7 @@ static void convert_finish(struct draft *child, bool is_s6)
     struct import *import = child->import;
     if (!file_exists(import, child->path, "finish")) return;
     if (text_among(child->format, "daemontools")) {
-        draft_lose(child, LOSS_NOTE, "finish", "daemontools does not run it, and nor does brood");
+        draft_lose(child, LOSS_NOTE, "finish", "this script is not run, as in daemontools");
         return;
     }
     g_autoptr(GString) file = import->machine->read(path_from(import, child->path, "finish"), NULL);
@@ -104,8 +108,8 @@ static void convert_finish(struct draft *child, bool is_s6)
         !g_utf8_validate(file->str, (gssize)file->len, NULL) ||
         text_matches(file->str, controls_supervisor)) {
         draft_lose(child, LOSS_LOST, "finish",
-                   "it is not run, because it may control its supervisor or the machine; add its "
-                   "clean-up to hooks.after_stop");
+                   "this script is not run, because it may control its supervisor or the machine; "
+                   "move its clean-up steps to hooks.after_stop");
         return;
     }
     cJSON *hooks = list_new(import), *hook = cJSON_CreateObject();
@@ -115,25 +119,28 @@ static void convert_finish(struct draft *child, bool is_s6)
     const char *timeout = read_setting(child, "timeout-finish");
     double timeout_ms = !is_s6 ? 0 : *timeout == '\0' ? 5000 : text_integer(timeout, 10);
     if (timeout_ms > 0) cJSON_AddNumberToObject(hook, "timeout_ms", timeout_ms);
-    else draft_lose(child, LOSS_NOTE, "finish", "brood kills it after 90 s; see its timeout_ms");
+    else
+        draft_lose(child, LOSS_NOTE, "finish",
+                   "brood kills this script after 90s; to change that, set the hook's timeout_ms");
     draft_set(child, "hooks.after_stop", hooks, "finish, with its arguments");
 }
 
 static void convert_daemon(struct draft *child, const char *run, bool is_s6)
 {
     struct import *import = child->import;
-    const char *format = child->format, *pace = "one start a second at most";
+    const char *format = child->format, *pace = "at most one start per second";
     cJSON *command = list_new(import);
     list_append(command, "./run");
     if (is_s6) list_append(command, path_name(child->path));
     draft_set(child, "command", command, text_format(import, "as %s starts it", format));
     convert_environment(child, run);
-    draft_set_text(child, "restart", "permanent", "whatever its exit code");
+    draft_set_text(child, "restart", "permanent", "restarted after any exit");
     draft_set_number(child, "backoff.initial_ms", 1000, pace);
     draft_set_number(child, "backoff.factor", 1, "the delay does not grow");
     draft_set_number(child, "backoff.max_ms", 1000, pace);
     draft_set_number(child, "backoff.jitter", 0, "the delay is not random");
-    draft_set_number(child, "shutdown_ms", -1, text_format(import, "%s never kills", format));
+    draft_set_number(child, "shutdown_ms", -1,
+                     text_format(import, "%s never sends SIGKILL", format));
     if (is_s6) convert_s6_longrun(child, run);
     convert_finish(child, is_s6);
     if (file_exists(import, child->path, "down")) draft_leave_out(child, "down");
@@ -161,9 +168,11 @@ static void convert_oneshot(struct draft *child, const char *up)
     if (timeout_ms > 0) draft_set_number(child, "time_limit_ms", timeout_ms, "timeout-up");
     draft_note_once(child, "type");
     if (file_exists(child->import, child->path, "finish"))
-        draft_lose(child, LOSS_NOTE, "finish", "s6-rc does not run it for a oneshot");
+        draft_lose(child, LOSS_NOTE, "finish",
+                   "this script is not run, because s6-rc does not run it for a oneshot");
     if (*read_script(child, "down") != '\0')
-        draft_lose(child, LOSS_LOST, "down", "it is not run; make it a job of its own");
+        draft_lose(child, LOSS_LOST, "down",
+                   "this script is not run; create a separate job for it");
 }
 
 /* Reports the entries of the directory, except unknown ones that the service's script mentions. */
@@ -194,10 +203,11 @@ void service_directory_read(struct import *import, const char *text G_GNUC_UNUSE
         convert_daemon(child, script, is_s6);
     }
     if (*type != '\0' && !text_among(type, "oneshot longrun"))
-        draft_lose(child, LOSS_REFUSED, "type", "it is neither oneshot nor longrun");
+        draft_lose(child, LOSS_REFUSED, "type", "must be oneshot or longrun");
     draft_set_text(child, "cwd", child->path, "the service directory");
     draft_note_inherited(child);
-    draft_lose(child, LOSS_NOTE, "run", "%s lets subprocesses outlive it; brood ends them",
+    draft_lose(child, LOSS_NOTE, "run",
+               "%s leaves subprocesses running after the service exits, while brood stops them",
                child->format);
     if (is_s6) list_extend(child->after, service_dependencies(import, child->path));
     judge_entries(child, is_s6 ? s6_rules : runit_rules, script);

@@ -19,9 +19,9 @@ static const char imported_keys[] =
 static const struct loss_rule rules[] = {
     {imported_keys, LOSS_NONE, NULL},
     {"stdout_logfile stderr_logfile* stdout_syslog stderr_syslog", LOSS_NOTE,
-     "brood keeps both streams in its own log; read it with brood logs"},
+     "brood stores stdout and stderr in its own log; run 'brood logs' to read it"},
     {"stdout_capture* stderr_capture* stdout_events* stderr_events* serverurl", LOSS_LOST,
-     "brood does not speak supervisord's protocols; see brood events"},
+     "brood does not support supervisord's protocols; see 'brood events'"},
     LOSS_RULE_UNKNOWN,
 };
 
@@ -75,7 +75,8 @@ static void parse(struct import *import, cJSON *file, const char *path, const ch
             key_indent = indent;
             map_set(section, key, parts[2]);
         } else {
-            import_fail(import, "%s:%u is not KEY=VALUE in a section", path_name(path), number);
+            import_fail(import, "%s:%u: expected KEY=VALUE within a section", path_name(path),
+                        number);
         }
     }
 }
@@ -94,7 +95,7 @@ static size_t expand_name(const struct section *section, const char *key, const 
     const char *value = parts == NULL ? NULL : json_string(section->names, parts[1]);
     if (value == NULL) {
         refuse(section, key,
-               parts == NULL ? "a % must be doubled, or begin %(name)s"
+               parts == NULL ? "a % must be doubled unless it begins %(name)s"
                              : text_format(import, "%s is not set; --env NAME=VALUE sets ENV_NAME",
                                            parts[1]));
         return 1;
@@ -183,7 +184,7 @@ static double get_number(const struct section *section, const char *key, double 
     if (text == NULL) return otherwise;
     double value = as(text_keep(section->import, g_ascii_strup(text, -1)));
     if (!isnan(value)) return value;
-    refuse(section, key, text_format(section->import, "supervisord refuses '%.64s'", text));
+    refuse(section, key, text_format(section->import, "invalid value '%.64s'", text));
     return otherwise;
 }
 
@@ -209,7 +210,7 @@ static cJSON *read_environment(const struct section *section, const char *text)
         map_set(section->names, text_format(import, "ENV_%s", name), value);
     }
     if (!good || count % 4 == 1 || count % 4 == 2)
-        refuse(section, "environment", "it is not a list of KEY=\"value\"");
+        refuse(section, "environment", "must be a list of KEY=\"value\"");
     return env;
 }
 
@@ -256,8 +257,8 @@ static void note_inherited_values(struct draft *child, const struct section *pro
     for (const cJSON *name = names->child; name != NULL; name = name->next)
         if (!list_has(given, name->valuestring))
             draft_lose(child, LOSS_LOST, text_format(child->import, "ENV_%s", name->valuestring),
-                       "the manifest has your value, not supervisord's; confirm or set it with "
-                       "--env NAME[=VALUE]");
+                       "the value comes from your environment, not from supervisord's; confirm or "
+                       "set it with --env NAME[=VALUE]");
 }
 
 /* ---------------------------------------------------------------- programs */
@@ -275,12 +276,14 @@ static void convert_process(struct draft *child, const struct section *program,
     }
     if (directory == NULL || *directory != '/') {
         draft_lose(child, LOSS_NOTE, "directory",
-                   "it depends on where supervisord was started; check cwd, which is / by default");
+                   "the working directory depends on where supervisord was started; check cwd, "
+                   "which is / by default");
     }
     draft_set_text(child, "user", get(program, "user") ?: get(global, "user"), "user=");
     if (raw(program, "user") != NULL) {
         draft_lose(child, LOSS_NOTE, "user",
-                   "HOME and USER were supervisord's and are now the user's; env overrides them");
+                   "HOME and USER now refer to this user instead of supervisord's user; set them "
+                   "in env to override that");
     }
     double mask = get_number(program, "umask", as_octal,
                              detaches ? get_number(global, "umask", as_octal, NAN) : NAN);
@@ -298,16 +301,18 @@ static void convert_retries(struct draft *child, const struct section *program, 
     if (child->is_job) {
         if (retries > 0)
             draft_lose(child, raw(program, key) != NULL ? LOSS_LOST : LOSS_NOTE, key,
-                       "supervisord repeats a job that ends within startsecs; it now runs once");
+                       "the job now runs only once, while supervisord retries a job that exits "
+                       "within startsecs");
         return;
     }
     if (raw(program, key) == NULL &&
-        !draft_keeps_default(child, key,
-                             "supervisord gives up after 3 retries, brood backs off and goes on"))
+        !draft_keeps_default(
+            child, key,
+            "supervisord gives up after 3 retries, while brood keeps restarting with backoff"))
         return;
     draft_set_retries(child, retries, start_ms, why(program, key));
     draft_set_number(child, "backoff.min_ms", 1000, "supervisord retries after 1 s");
-    draft_set_number(child, "backoff.initial_ms", 2000, "and then after 2 s");
+    draft_set_number(child, "backoff.initial_ms", 2000, "supervisord's second retry is after 2 s");
 }
 
 static void convert_life(struct draft *child, const struct section *program)
@@ -329,9 +334,10 @@ static void convert_life(struct draft *child, const struct section *program)
     double as_group = get_number(program, "stopasgroup", as_boolean, 0);
     if (as_group != 0) draft_set_text(child, "stop_mode", "all", why(program, "stopasgroup"));
     if (get_number(program, "killasgroup", as_boolean, as_group) == 0) {
-        if (as_group != 0) refuse(program, "killasgroup", "it cannot be false with stopasgroup");
+        if (as_group != 0)
+            refuse(program, "killasgroup", "must not be false if stopasgroup is true");
         draft_lose(child, LOSS_NOTE, "killasgroup",
-                   "supervisord lets subprocesses outlive a stop; brood ends them");
+                   "supervisord leaves subprocesses running after a stop, while brood stops them");
     }
     if (get_number(program, "autostart", as_boolean, 1) == 0) draft_leave_out(child, "autostart");
 }
@@ -344,7 +350,7 @@ static void convert_logs(struct draft *child, const struct section *program)
     double keep = get_number(program, keep_key, as_integer, defaults ? 10 : NAN);
     if (size != 0) draft_set_number(child, "logs.max_bytes", size, why(program, size_key));
     else if (!text_matches(raw(program, "stdout_logfile"), "^(/dev/|/proc/|(?i:none|syslog)$)"))
-        draft_lose(child, LOSS_LOST, size_key, "brood always rotates; set logs.max_bytes");
+        draft_lose(child, LOSS_LOST, size_key, "brood always rotates logs; set logs.max_bytes");
     draft_set_number(child, "logs.keep", keep, why(program, keep_key));
 }
 
@@ -369,8 +375,9 @@ static struct draft *read_process(const struct section *program, const struct se
     struct draft *child = draft_new(import, full_name(program, name));
     const char *command = get(program, "command") ?: "";
     cJSON *words = words_split(import, &command, QUOTING_SHLEX);
-    if (command == NULL) refuse(program, "command", "a quote is open; ' ;' and ' #' end a line");
-    if (words->child == NULL) refuse(program, "command", "it is missing");
+    if (command == NULL)
+        refuse(program, "command", "unterminated quote; note that ' ;' and ' #' begin a comment");
+    if (words->child == NULL) refuse(program, "command", "a value is required");
     draft_set(child, "command", words, "command=, split without a shell");
     if (import->options->defaults) {
         map_set(env, "SUPERVISOR_PROCESS_NAME", name);
@@ -418,7 +425,8 @@ static void read_program(const struct section *global, const char *title, const 
     double own = get_number(&program, "priority", as_integer, 999);
     double outer = group.name == NULL ? own : get_number(&group, "priority", as_integer, 999);
     if (count > 1 && strstr(raw(&program, "process_name") ?: "", "%(process_num)") == NULL)
-        refuse(&program, "process_name", "with numprocs it must contain %(process_num)");
+        refuse(&program, "process_name",
+               "must contain %(process_num) if numprocs is greater than 1");
     map_set(program.names, "numprocs", text_format(import, "%.0f", count));
     for (int i = 0; i < count && import->error == NULL; i++) {
         map_extend(program.names, global->names); /* undoes the previous process's ENV_… */
@@ -468,7 +476,9 @@ void supervisord_read(struct import *import, const char *text)
         judge_section(import, item);
         if (other == NULL) continue;
         draft_lose(draft_new(import, other[2]), LOSS_REFUSED, other[1], "%s",
-                   *other[1] == 'e' ? "it needs supervisord's events; let it read brood events"
-                                    : "brood passes no socket; start it through spawn-fcgi -n");
+                   *other[1] == 'e' ? "brood does not send supervisord's events; change the "
+                                      "program to read 'brood events'"
+                                    : "brood does not pass sockets to programs; start the program "
+                                      "through 'spawn-fcgi -n'");
     }
 }

@@ -7,10 +7,11 @@ static const char confinement[] =
     "Protect* Private* Restrict* SystemCall* CapabilityBoundingSet SecureBits Device* IPAddress* "
     "MemoryDenyWriteExecute LockPersonality Inaccessible* ExecPaths NoExecPaths ProcSubset "
     "RemoveIPC KeyringMode AppArmorProfile SELinuxContext SmackProcessLabel SocketBind* MountFlags";
-static const char less_confined[] = "it runs without; brood's sandbox has no such setting";
+static const char less_confined[] =
+    "the program runs without this restriction, which brood's sandbox does not support";
 static const char no_mounts[] =
     "brood does not wait for mounts; test for them in hooks.before_start";
-static const char unrelated[] = "brood starts, stops and reloads each child by itself";
+static const char unrelated[] = "brood starts, stops and reloads each child independently";
 
 /* For the lines that nothing below reads. */
 static const struct loss_rule rules[] = {
@@ -19,20 +20,24 @@ static const struct loss_rule rules[] = {
      "CollectMode ExecSearchPath WantedBy Alias Also DefaultInstance",
      LOSS_NONE, NULL},
     {confinement, LOSS_UNCONFINED, less_confined},
-    {"RootDirectory RootImage", LOSS_REFUSED, "brood changes no root; start it through chroot"},
+    {"RootDirectory RootImage", LOSS_REFUSED,
+     "brood does not change the root directory; start the program through chroot"},
     {"Sockets FileDescriptorStore* OpenFile", LOSS_LOST, UNIT_NO_SOCKET},
     {"Condition* Assert*", LOSS_LOST,
-     "brood starts it regardless; choose nodes with placement.require, or test in a hook"},
+     "brood does not check this condition; select nodes with placement.require, or check it in a "
+     "hook"},
     {"RestartPreventExitStatus", LOSS_LOST,
-     "brood restarts after these too, unless it is transient and they are in success_exit_codes"},
+     "brood also restarts after these exit codes; to prevent that, set restart: transient and add "
+     "them to success_exit_codes"},
     {"LoadCredential* SetCredential* ImportCredential", LOSS_LOST,
-     "there is no directory of credentials; use secrets"},
-    {"PassEnvironment", LOSS_LOST, "nothing is inherited; pass each with --env NAME=VALUE"},
+     "brood does not provide a credentials directory; use secrets"},
+    {"PassEnvironment", LOSS_LOST,
+     "variables are not inherited; pass each one with --env NAME=VALUE"},
     {"IOScheduling* CPUScheduling* CPUAffinity", LOSS_LOST,
-     "put ionice, chrt or taskset in front of the command"},
+     "not supported; put ionice, chrt or taskset in front of the command"},
     {"RequiresMountsFor WantsMountsFor", LOSS_LOST, no_mounts},
     {"ReloadPropagatedFrom PropagatesReloadTo", LOSS_LOST, unrelated},
-    {"NotifyAccess", LOSS_NOTE, "brood hears every process of a child"},
+    {"NotifyAccess", LOSS_NOTE, "brood accepts notifications from every process of a child"},
     LOSS_RULE_UNKNOWN,
 };
 
@@ -48,13 +53,14 @@ static cJSON *read_environment(struct unit *unit)
         if (parts != NULL && g_utf8_validate(parts[2], -1, NULL)) map_set(env, parts[1], parts[2]);
         else
             draft_lose(unit->child, LOSS_NOTE, "Environment",
-                       "systemd skips a word that is not NAME=VALUE");
+                       "a word that is not NAME=VALUE is ignored, as in systemd");
     }
     for (const cJSON *word = unit_words(unit, "UnsetEnvironment")->child; word; word = word->next) {
         const char **parts = text_match(import, word->valuestring, "(?s)^([^=]*)(=?)(.*)");
         if (json_member(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
             draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
-                       "it only applies to Environment=; put env -u in front of the command");
+                       "applied only to variables from Environment=; put 'env -u NAME' in front of "
+                       "the command");
         }
         if (*parts[2] == '\0' || g_strcmp0(json_string(env, parts[1]), parts[3]) == 0)
             cJSON_DeleteItemFromObjectCaseSensitive(env, parts[1]);
@@ -77,14 +83,17 @@ static void convert_environment_files(struct unit *unit)
         }
         const cJSON *found = file_find(import, text_format(import, "%s/", unit->root), parts[2]);
         if (tree_first(found) == NULL && *parts[1] != '-') {
-            draft_lose(unit->child, LOSS_LOST, key,
-                       "%s is missing here; it starts only on a node that has it", parts[0]);
+            draft_lose(
+                unit->child, LOSS_LOST, key,
+                "%s is missing on this machine; the child starts only on a node that has the file",
+                parts[0]);
         }
         if (strpbrk(parts[2], "*?[") == NULL) {
             list_append(files, parts[0]);
             continue;
         }
-        draft_lose(unit->child, LOSS_NOTE, key, "env_files lists what %s matches now", parts[0]);
+        draft_lose(unit->child, LOSS_NOTE, key,
+                   "env_files lists only the files that currently match %s", parts[0]);
         for (const cJSON *path = tree_first(found); path != NULL; path = path->next)
             list_append(files, text_format(import, "%s%s", parts[1],
                                            path->valuestring + strlen(unit->root)));
@@ -99,11 +108,12 @@ static void convert_user(struct unit *unit)
     if (unit_flag(unit, "DynamicUser")) {
         if (user.text == NULL) user = (struct unit_value){"nobody", NAN, "for DynamicUser="};
         draft_lose(child, LOSS_LOST, "DynamicUser",
-                   "brood makes no users; create one, set user and sandbox, and move its data out "
-                   "of /var/lib/private, which only root can enter");
+                   "brood does not create users; create a user, set 'user' and 'sandbox', and move "
+                   "the data out of /var/lib/private, which only root can access");
     } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
-        draft_lose(child, LOSS_REFUSED, "User",
-                   "a user's unit would run as root; import a copy with User= and without %%h");
+        draft_lose(
+            child, LOSS_REFUSED, "User",
+            "this user unit would run as root; import a copy that sets User= and does not use %%h");
     }
     draft_set_text(child, "user", user.text, user.why);
     if (group.text != NULL) {
@@ -115,13 +125,15 @@ static void convert_user(struct unit *unit)
               "SupplementaryGroups=");
     struct unit_value cwd = unit_text(unit, "WorkingDirectory");
     if (cwd.text != NULL && *cwd.text == '-') {
-        draft_lose(child, LOSS_LOST, "WorkingDirectory", "cwd must exist; make it, or drop it");
+        draft_lose(child, LOSS_LOST, "WorkingDirectory",
+                   "brood requires the working directory to exist; create it, or remove cwd");
         cwd.text += 1;
     }
     if (text_among(cwd.text, "~")) {
         cwd.text = user_home(unit->import, unit->root, user.text ?: "root");
         if (cwd.text == NULL)
-            draft_lose(child, LOSS_LOST, "WorkingDirectory", "its user has no home here; set cwd");
+            draft_lose(child, LOSS_LOST, "WorkingDirectory",
+                       "the user has no home directory on this machine; set cwd");
     }
     draft_set_text(child, "cwd", cwd.text, cwd.why);
 }
@@ -131,7 +143,8 @@ static void convert_number(struct unit *unit, const char *field, const char *key
 {
     struct unit_value value = unit_number(unit, key, unit_integer, 0);
     if (value.number < min || value.number > max)
-        draft_lose(unit->child, LOSS_NOTE, key, "systemd ignores a value that is out of range");
+        draft_lose(unit->child, LOSS_NOTE, key,
+                   "the value is out of range and is ignored, as in systemd");
     else if (value.number != 0) draft_set_number(unit->child, field, value.number, value.why);
 }
 
@@ -150,8 +163,9 @@ static void convert_attributes(struct unit *unit)
     g_autofree char *capabilities =
         g_ascii_strup(list_join(import, unit_words(unit, "AmbientCapabilities"), " "), -1);
     if (strchr(capabilities, '~') != NULL) {
-        draft_lose(unit->child, LOSS_LOST, "AmbientCapabilities",
-                   "brood has no ~; list those that it needs in process.ambient_capabilities");
+        draft_lose(
+            unit->child, LOSS_LOST, "AmbientCapabilities",
+            "'~' is not supported; list the required capabilities in process.ambient_capabilities");
     } else {
         draft_set(unit->child, "process.ambient_capabilities",
                   text_split(import, capabilities, " "), "AmbientCapabilities=");
@@ -174,11 +188,12 @@ static void convert_directories(struct unit *unit)
             const char **parts = text_match(import, path->valuestring, "^([^/:][^:]*)(:?)");
             if (parts == NULL || text_matches(parts[1], "(^|/)\\.\\.(/|$)")) {
                 draft_lose(unit->child, LOSS_NOTE, key,
-                           "systemd ignores a path that is not below it");
+                           "a path that is absolute or contains '..' is ignored, as in systemd");
                 continue;
             }
             if (*parts[2] == ':')
-                draft_lose(unit->child, LOSS_LOST, key, "brood makes no link; do that in a hook");
+                draft_lose(unit->child, LOSS_LOST, key,
+                           "brood does not create the symbolic link; create it in a hook");
             cJSON *directory = cJSON_CreateObject();
             map_set(directory, "type", text_keep(import, g_ascii_strdown(types[i], -1)));
             map_set(directory, "path", path_from(import, "/", parts[1]) + 1);
@@ -221,7 +236,7 @@ static void convert_sandbox(struct unit *unit)
         list_extend(read_only, text_split(unit->import, "/home /root /run/user", " "));
     if (text_among(home, "yes tmpfs"))
         draft_lose(child, LOSS_UNCONFINED, "ProtectHome",
-                   "the homes are read-only, but not hidden");
+                   "home directories are read-only, but not hidden");
     draft_set(child, "sandbox.read_only", read_only,
               "ProtectSystem=, ProtectHome=, ReadOnlyPaths=");
     if (read_only->child != NULL) draft_set(child, "sandbox.writable", writable, "ReadWritePaths=");
@@ -273,7 +288,7 @@ static void convert_limits(struct unit *unit)
         struct unit_value value = unit_number(unit, limits[i].key, limits[i].parse, NAN);
         if (value.number == UNIT_SHARE) {
             draft_lose(unit->child, LOSS_LOST, limits[i].key,
-                       "brood knows no share of a machine; set %s", limits[i].field);
+                       "percentages are not supported; set %s", limits[i].field);
         } else {
             draft_set_number(unit->child, limits[i].field, value.number, value.why);
         }
@@ -313,7 +328,7 @@ static void convert_time_limit(struct unit *unit, const char *key, struct unit_v
         draft_set_number(child, "time_limit_ms", limit.number, limit.why);
     else
         draft_lose(child, LOSS_LOST, key,
-                   "only a job has a time limit; put timeout(1) in front of the command");
+                   "only jobs can have a time limit; put timeout(1) in front of the command");
 }
 
 static void convert_time_limits(struct unit *unit, struct unit_value type, struct unit_value start)
@@ -325,7 +340,8 @@ static void convert_time_limits(struct unit *unit, struct unit_value type, struc
     }
     convert_time_limit(unit, "TimeoutStartSec", start);
     if (isfinite(runtime.number))
-        draft_lose(unit->child, LOSS_NOTE, "RuntimeMaxSec", "systemd ignores it for a oneshot");
+        draft_lose(unit->child, LOSS_NOTE, "RuntimeMaxSec",
+                   "systemd ignores this setting for Type=oneshot, and so does the import");
 }
 
 static void convert_start(struct unit *unit, struct unit_value type, struct unit_value timeout)
@@ -348,7 +364,7 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
         }
     }
     if (type.text == NULL ? unit_list(unit, "BusName") != NULL : text_among(type.text, "dbus"))
-        draft_lose(child, LOSS_LOST, "Type", "brood does not wait for a bus name; set ready");
+        draft_lose(child, LOSS_LOST, "Type", "brood does not wait for a D-Bus name; set 'ready'");
     if (child->is_job && unit_list(unit, "WantedBy RequiredBy") != NULL)
         draft_note_once(child, "Type");
     if (text_among(type.text, "notify*")) convert_notify_access(unit);
@@ -356,7 +372,8 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
     if (isfinite(watchdog.number)) {
         draft_set_text(child, "health.type", "notify", watchdog.why);
         draft_set_number(child, "health.interval_ms", watchdog.number, watchdog.why);
-        draft_set_number(child, "health.failures", 1, "systemd acts on the first miss");
+        draft_set_number(child, "health.failures", 1,
+                         "systemd acts on the first missed notification");
     }
 }
 
@@ -368,7 +385,9 @@ static cJSON *read_statuses(struct unit *unit, const char *key)
         double code = unit_exit_code(word->valuestring), signal = text_signal(word->valuestring);
         if (!isnan(code)) list_append(statuses, text_format(unit->import, "%.0f", code));
         else if (!isnan(signal)) list_append(statuses, signal_to_name((int)signal));
-        else draft_lose(unit->child, LOSS_NOTE, key, "systemd ignores '%.64s'", word->valuestring);
+        else
+            draft_lose(unit->child, LOSS_NOTE, key,
+                       "'%.64s' is invalid and is ignored, as in systemd", word->valuestring);
     }
     return statuses;
 }
@@ -382,8 +401,9 @@ static void convert_successes(struct unit *unit, bool restarts, bool always)
     bool transient = restarts && !always;
     bool excuses_all = json_member(child->spec, "success_exit_codes") != NULL;
     if (transient && !child->is_job &&
-        draft_keeps_default(child, "Restart",
-                            "brood also restarts it after SIGHUP, SIGINT, SIGTERM or SIGPIPE"))
+        draft_keeps_default(
+            child, "Restart",
+            "brood also restarts a child that was killed by SIGHUP, SIGINT, SIGTERM or SIGPIPE"))
         statuses = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
     list_extend(statuses, read_statuses(unit, "SuccessExitStatus"));
     for (const cJSON *item = statuses->child; item != NULL; item = item->next) {
@@ -394,10 +414,11 @@ static void convert_successes(struct unit *unit, bool restarts, bool always)
     }
     if (forced->child != NULL && !always && (!restarts || excuses_all || list_has(forced, "0")))
         draft_lose(child, LOSS_LOST, "RestartForceExitStatus",
-                   "only the restart policy counts; choose a wider one");
+                   "brood cannot force a restart for specific exit codes; choose a restart policy "
+                   "that covers them");
     if (codes->child->next != NULL && !excuses_all)
         draft_set_exit_codes(child, codes, "SuccessExitStatus=");
-    draft_set(child, "success_signals", signals, "a clean end to systemd");
+    draft_set(child, "success_signals", signals, "signals that systemd treats as a clean exit");
 }
 
 /* systemd counts the starts within a window, and brood the short runs in a row. For runs of equal
@@ -413,10 +434,10 @@ static void convert_start_limit(struct unit *unit, bool restarts, double delay_m
     if (window.text == NULL && burst.text == NULL &&
         !draft_keeps_default(
             unit->child, "StartLimitBurst",
-            "systemd gives up after 5 starts in 10 s, brood backs off and goes on"))
+            "systemd gives up after 5 starts in 10s, while brood keeps restarting with backoff"))
         return;
     draft_set_retries(unit->child, burst.number - 1, early_ms,
-                      text_format(unit->import, "%s, less the first start", burst.why));
+                      text_format(unit->import, "%s, minus the first start", burst.why));
 }
 
 static void convert_restart(struct unit *unit)
@@ -432,17 +453,19 @@ static void convert_restart(struct unit *unit)
                               : "temporary",
                    restart.why);
     if (always && child->is_job)
-        draft_lose(child, LOSS_REFUSED, "Restart", "systemd refuses %s for a oneshot",
+        draft_lose(child, LOSS_REFUSED, "Restart", "systemd does not allow %s with Type=oneshot",
                    restart.text);
     if (restarts && !text_among(restart.text, "always on-failure")) {
-        draft_lose(child, LOSS_LOST, "Restart",
-                   "brood has no %s, and restarts after any failure; see success_exit_codes",
-                   restart.text);
+        draft_lose(
+            child, LOSS_LOST, "Restart",
+            "%s is not supported, so brood restarts after any failure; see success_exit_codes",
+            restart.text);
     }
     convert_successes(unit, restarts, always);
     struct unit_value delay = unit_number(unit, "RestartSec", unit_ms, 100);
     if (restarts && isinf(delay.number))
-        draft_lose(child, LOSS_LOST, "RestartSec", "brood does not wait for ever; set restart");
+        draft_lose(child, LOSS_LOST, "RestartSec",
+                   "an infinite delay is not supported; check 'restart'");
     if (delay.text != NULL || (restarts && unit->import->options->defaults))
         draft_set_delay(child, delay.number, delay.why);
     convert_start_limit(unit, restarts, delay.number);
@@ -460,11 +483,13 @@ static void convert_stop(struct unit *unit, struct unit_value timeout)
     draft_set_stop_signal(child, signal.number, signal.why);
     if (text_among(mode.text, "process none")) {
         draft_lose(child, LOSS_LOST, "KillMode",
-                   "no process outlives a child; sessions and jobs that it started end with it");
-    } else if (mode.text != NULL ? text_among(mode.text, "control-group")
-                                 : draft_keeps_default(
-                                       child, "KillMode",
-                                       "systemd signals all processes, brood the main one first")) {
+                   "brood stops all processes of a child, including the sessions and jobs that it "
+                   "started");
+    } else if (mode.text != NULL
+                   ? text_among(mode.text, "control-group")
+                   : draft_keeps_default(child, "KillMode",
+                                         "systemd signals all processes at once, while brood "
+                                         "signals the main process first")) {
         draft_set_text(child, "stop_mode", "all", mode.why);
     }
 }
@@ -480,7 +505,8 @@ static void judge_streams(struct unit *unit)
             draft_lose(unit->child, LOSS_REFUSED, keys[i], UNIT_NO_SOCKET);
         } else if (text_among(stream, "file:* append:* truncate:* tty* data")) {
             draft_lose(unit->child, LOSS_LOST, keys[i],
-                       "input is /dev/null, and output goes to brood logs; redirect with sh -c");
+                       "standard input is /dev/null, and output goes to brood's log; redirect them "
+                       "with 'sh -c'");
         }
     }
 }
@@ -503,14 +529,15 @@ static void convert_order(struct unit *unit)
     for (const cJSON *name = unit_words(unit, "RequiredBy")->child; name; name = name->next)
         if (g_str_has_suffix(name->valuestring, ".service") &&
             !list_has(child->before, name->valuestring))
-            draft_lose(child, LOSS_LOST, "RequiredBy", "%s runs with or without it",
+            draft_lose(child, LOSS_LOST, "RequiredBy", "%s runs even if this child is not running",
                        name->valuestring);
     for (const cJSON *directory = unit_directories(import, here)->child; directory;
          directory = directory->next) {
         const char *links =
             text_format(import, "%s/%s.requires", directory->valuestring, unit->name);
         for (const cJSON *link = tree_first(file_find(import, links, "*")); link; link = link->next)
-            draft_lose(child, LOSS_LOST, "Requires", "it runs with or without %s; start that too",
+            draft_lose(child, LOSS_LOST, "Requires",
+                       "the child runs even if %s is not running; start that unit separately",
                        path_name(link->valuestring));
     }
     for (const cJSON *key = text_split(unit->import, "Conflicts PartOf", " ")->child; key;
@@ -529,13 +556,15 @@ static void convert_relations(struct unit *unit)
         if (text_matches(name->valuestring, "(?<!^dbus)\\.socket$")) {
             draft_lose(child, LOSS_LOST, "Requires", "%s: %s", name->valuestring, UNIT_NO_SOCKET);
         } else if (!g_str_has_suffix(name->valuestring, ".target")) {
-            draft_lose(child, LOSS_LOST, "Requires", "it runs with or without %s; start that too",
+            draft_lose(child, LOSS_LOST, "Requires",
+                       "the child runs even if %s is not running; start that unit separately",
                        name->valuestring);
         }
     }
     for (const cJSON *name = unit_words(unit, "Wants")->child; name != NULL; name = name->next)
         if (!g_str_has_suffix(name->valuestring, ".target"))
-            draft_lose(child, LOSS_NOTE, "Wants", "it does not start %s", name->valuestring);
+            draft_lose(child, LOSS_NOTE, "Wants", "brood does not start %s with this child",
+                       name->valuestring);
 }
 
 static void judge_unused(struct unit *unit)
@@ -603,7 +632,7 @@ void systemd_read(struct import *import, const char *text)
     struct unit *unit = unit_new(import, name_of(import, text));
     if (unit->instance != NULL && *unit->instance == '\0') {
         draft_lose(unit->child, LOSS_REFUSED, unit->name,
-                   "it is a template; import %s@INSTANCE.service", unit->prefix);
+                   "the unit is a template; import %s@INSTANCE.service", unit->prefix);
         return;
     }
     unit_parse(unit, unit_file_or_template(import, import->path), text);

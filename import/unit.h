@@ -91,7 +91,8 @@ void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms,
 
 /* --------------------------------------------------------- unit_triggers.c */
 
-#define UNIT_NO_SOCKET "brood passes no sockets; make the program listen by itself"
+#define UNIT_NO_SOCKET                                                                             \
+    "socket activation is not supported; configure the program to open its own socket"
 /* The name of the unit that the timer, path or socket unit at `path` starts; "" if it is masked. */
 const char *unit_started_by(struct import *import, const char *path);
 /* Gives the child the schedule of the timers that start it, and reports its other triggers. Call

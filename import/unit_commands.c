@@ -30,14 +30,14 @@ static const char *parse_command(struct unit *unit, const struct unit_line *line
 {
     for (const char *word = program; word != NULL;) {
         word = unit_expand(unit, line, word);
-        if (word == NULL) return "a specifier is unknown; a % must be doubled";
+        if (word == NULL) return "unknown specifier; a literal % must be doubled";
         list_append(words, word);
         if (skip_word(text, ";")) break;
         word = skip_word(text, "\\;") ? ";" : words_next(unit->import, text, QUOTING_UNIT_COMMAND);
     }
-    if (*text == NULL) return "a quote is open";
+    if (*text == NULL) return "unterminated quote";
     if (text_matches(list_text(words, 0), "^(/.*[^/]|[^/]+)$")) return NULL;
-    return "the program is neither an absolute path nor a bare name";
+    return "the program must be an absolute path or a name without a slash";
 }
 
 static void parse_line(struct unit *unit, const struct unit_line *line, cJSON *commands)
@@ -52,7 +52,7 @@ static void parse_line(struct unit *unit, const struct unit_line *line, cJSON *c
         const char *wrong = parse_command(unit, line, first + size, &text, words);
         if (wrong != NULL) {
             draft_lose(unit->child, strchr(prefixes, '-') ? LOSS_NOTE : LOSS_REFUSED, line->key,
-                       "systemd refuses %s: %s", line->place, wrong);
+                       "invalid command at %s: %s", line->place, wrong);
             return;
         }
         map_set(command, "prefixes", prefixes);
@@ -88,7 +88,8 @@ static bool needs_node(struct unit *unit, const cJSON *command, const cJSON *env
          text += strlen(parts[0])) {
         bool unset = json_member(env, parts[1]) == NULL;
         if (unset && text_among(parts[1], set_by_systemd))
-            draft_lose(unit->child, LOSS_LOST, parts[1], "brood does not set it; do without it");
+            draft_lose(unit->child, LOSS_LOST, parts[1],
+                       "brood does not set this variable; remove it from the command");
         if (*parts[1] != '\0' && (has_files || (unset && text_among(parts[1], set_by_both))))
             needs = true;
     }
@@ -107,14 +108,16 @@ static const char *find_program(struct unit *unit, const char *key, const char *
         if (file_exists(import, "/", text_format(import, "%s%s", unit->root, program)))
             return program;
     }
-    draft_lose(unit->child, LOSS_NOTE, key, "'%.64s' is not installed here; write its path", name);
+    draft_lose(unit->child, LOSS_NOTE, key,
+               "'%.64s' is not installed on this machine; use its full path", name);
     return name;
 }
 
 static void expand_word(struct unit *unit, char *word, GHashTable *variables, cJSON *words)
 {
     g_auto(GStrv) expanded = variables_expand(variables, &word, 1);
-    if (expanded == NULL) import_fail(unit->import, "with its variables a command is too long");
+    if (expanded == NULL)
+        import_fail(unit->import, "a command is too long after variable expansion");
     for (char **each = expanded; each != NULL && *each != NULL; each++) {
         import_charge(unit->import, strlen(*each));
         list_append(words, *each);
@@ -137,7 +140,8 @@ static void resolve(struct unit *unit, const char *key, cJSON *command, GHashTab
     json_put(command, "command", words);
     if (has_prefix(command, "@")) {
         draft_lose(unit->child, LOSS_LOST, key,
-                   "with brood argv[0] is the program; instead of @, start it by a symbolic link");
+                   "the '@' prefix is not supported; to change argv[0], start the program through "
+                   "a symbolic link");
     }
 }
 
@@ -229,7 +233,8 @@ static void convert_main(struct unit *unit, cJSON *commands, bool on_node)
     for (int code = 0; code <= 255; code++)
         cJSON_AddItemToArray(codes, cJSON_CreateNumber(code));
     draft_set(child, "success_exit_codes", codes, "the prefix - of ExecStart=");
-    draft_lose(child, LOSS_NOTE, "ExecStart", "- also excused signals; see success_signals");
+    draft_lose(child, LOSS_NOTE, "ExecStart",
+               "the '-' prefix no longer ignores termination by a signal; see success_signals");
 }
 
 static bool check_starts(struct unit *unit, cJSON *all)
@@ -238,24 +243,27 @@ static bool check_starts(struct unit *unit, cJSON *all)
     int count = cJSON_GetArraySize(json_member(all, "ExecStart"));
     if (child->left_out) return false;
     if (count == 0)
-        draft_lose(child, LOSS_REFUSED, "ExecStart", "there is none: it is masked, or no service");
+        draft_lose(child, LOSS_REFUSED, "ExecStart",
+                   "no command found; the unit is masked or is not a service");
     if (count > 1 && !child->is_job) {
         draft_lose(child, LOSS_REFUSED, "ExecStart",
-                   "systemd allows several only with Type=oneshot; an empty one resets the list");
+                   "multiple commands are allowed only with Type=oneshot; an empty ExecStart= "
+                   "resets the list");
     }
     if (child->is_job) { /* it has started when it has ended */
         list_extend(json_member(all, "ExecStart"), json_member(all, "ExecStartPost"));
         json_put(all, "ExecStartPost", cJSON_CreateArray());
     }
     if (json_member(all, "ExecCondition")->child != NULL) {
-        draft_lose(
-            child, LOSS_LOST, "ExecCondition",
-            "its failure now fails the start, instead of skipping it; see placement.require");
+        draft_lose(child, LOSS_LOST, "ExecCondition",
+                   "if this command fails, the start now fails instead of being skipped; see "
+                   "placement.require");
     }
     if (child->is_job && json_member(all, "ExecStop")->child != NULL &&
         !unit_flag(unit, "RemainAfterExit")) {
-        draft_lose(child, LOSS_LOST, "ExecStop",
-                   "brood does not run it when the job completes; move it to hooks.after_stop");
+        draft_lose(
+            child, LOSS_LOST, "ExecStop",
+            "brood does not run this command when the job completes; move it to hooks.after_stop");
     }
     return !child->left_out;
 }
@@ -281,14 +289,15 @@ void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms,
         for (cJSON *command = list->child; command != NULL; command = command->next)
             resolve(unit, list->string, command, on_node ? NULL : variables);
     convert_main(unit, json_member(all, "ExecStart"), on_node);
-    if (on_node) draft_set_true(child, "process.expand_variables", "only the node has the values");
+    if (on_node)
+        draft_set_true(child, "process.expand_variables", "the values are known only on the node");
     convert_hooks(unit, all, "hooks.before_start", "ExecCondition ExecStartPre ExecStart",
                   start_ms);
     convert_hooks(unit, all, "hooks.after_start", "ExecStartPost", start_ms);
     if (unit_flag(unit, "RemainAfterExit")) {
         draft_lose(child, LOSS_LOST, "RemainAfterExit",
-                   "a child ends with its program, and so does all it left running. ExecStop= and "
-                   "ExecStopPost= are left out; run them as a job of their own");
+                   "when the program exits, brood stops its remaining processes; ExecStop= and "
+                   "ExecStopPost= are not imported, so run them as a separate job");
     } else {
         convert_hooks(unit, all, "hooks.stop", "ExecStop", stop_ms);
         convert_hooks(unit, all, "hooks.after_stop", "ExecStopPost", stop_ms);

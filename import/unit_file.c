@@ -111,7 +111,7 @@ static void parse_line(struct unit *unit, char *text, const char *place, const c
     char *equals = strchr(text, '=');
     if (*text == '[') {
         if (!g_str_has_suffix(text, "]"))
-            draft_lose(unit->child, LOSS_REFUSED, place, "the section's name lacks its ]");
+            draft_lose(unit->child, LOSS_REFUSED, place, "missing ']' after the section name");
         *section = text;
     } else if (equals != NULL && is_section_of(unit, *section)) {
         *equals = '\0';
@@ -120,8 +120,8 @@ static void parse_line(struct unit *unit, char *text, const char *place, const c
                                           .value = g_strchug(equals + 1),
                                           .place = place});
     } else if (*text != '\0' && !text_among(*section, "[X-*")) {
-        draft_lose(unit->child, LOSS_NOTE, place, "no setting of a %s; systemd ignores it",
-                   unit->type);
+        draft_lose(unit->child, LOSS_NOTE, place,
+                   "this line is not a %s setting and is ignored, as in systemd", unit->type);
     }
 }
 
@@ -246,9 +246,10 @@ static const char *specifier_of_machine(struct unit *unit, char letter)
         value = parts != NULL ? parts[1] : value ?: "";
     }
     if (value != NULL) {
-        draft_lose(unit->child, LOSS_NOTE, key, "the manifest has this machine's value");
+        draft_lose(unit->child, LOSS_NOTE, key, "replaced by the value on this machine");
     } else if (strchr("abcdrR", letter) != NULL) {
-        draft_lose(unit->child, LOSS_LOST, key, "only systemd knows it; write the value instead");
+        draft_lose(unit->child, LOSS_LOST, key,
+                   "this specifier is not supported; replace it with its value");
         value = key;
     }
     return value;

@@ -16,9 +16,9 @@ static const struct loss_rule rules[] = {
     {"After Before Wants Requires PartOf BindsTo Conflicts RefuseManual*", LOSS_NOTE,
      "the schedule does not depend on other units"},
     {"Condition* Assert*", LOSS_LOST,
-     "the schedule applies regardless; choose nodes with placement.require, or test in the "
+     "brood does not check this condition; select nodes with placement.require, or check it in the "
      "command"},
-    {"*", LOSS_LOST, "a schedule has no such setting"},
+    {"*", LOSS_LOST, "brood's schedules do not support this setting"},
 };
 
 /* ----------------------------------------------------- finding the triggers */
@@ -117,12 +117,13 @@ static void add_calendar(struct timing *timing, struct unit *timer, const struct
         timing->calendar = line;
         timing->event = event;
     } else if (obstacle == NULL && !calendar_event_merge(&timing->event, &event)) {
-        obstacle = "one cron expression cannot hold both it and the earlier times";
+        obstacle = "it cannot be combined with the earlier times in one cron expression";
     }
     if (obstacle != NULL)
-        draft_lose(timer->child, LOSS_LOST, line->key,
-                   "'%.80s' (%s) is left out: %s; write a schedule, or a second job", text,
-                   line->place, obstacle);
+        draft_lose(
+            timer->child, LOSS_LOST, line->key,
+            "'%.80s' (%s) is not imported: %s; set the schedule manually, or add a second job",
+            text, line->place, obstacle);
 }
 
 static void add_timer(struct timing *timing, struct unit *timer)
@@ -141,7 +142,7 @@ static void add_timer(struct timing *timing, struct unit *timer)
     timing->defers |= unit_flag(timer, "DeferReactivation");
     if (unit_number(timer, "RandomizedDelaySec", unit_ms, 0).number > 0)
         draft_lose(child, LOSS_LOST, "RandomizedDelaySec",
-                   "it starts at the due time; to spread load, choose another time");
+                   "brood does not add a random delay; to spread load, choose another time");
     for (const struct unit_line *line = timer->first; line != NULL; line = line->next) {
         bool is_off = text_among(line->key, SWITCH_KEYS) && unit_boolean(line->value) == 0;
         if (!line->used && !is_off && !text_among(line->section, "[Install]"))
@@ -162,7 +163,8 @@ static void convert_calendar(const struct timing *timing)
                        timing->event.zone, timing->service->root, why);
         if (timing->event.seconds != 1)
             draft_lose(child, LOSS_LOST, "OnCalendar",
-                       "a cron expression has no seconds; it is due at the start of the minute");
+                       "a cron expression cannot specify seconds, so the job runs at the start of "
+                       "the minute");
     }
     if (timing->is_persistent)
         draft_set_number(child, "schedule.missed_deadline_ms", CATCH_UP_MS, "Persistent=");
@@ -170,7 +172,7 @@ static void convert_calendar(const struct timing *timing)
     if (timing->interval != NULL)
         draft_lose(child, LOSS_LOST, timing->interval->key, "only OnCalendar= is imported");
     if (timing->boot != NULL)
-        draft_lose(child, LOSS_LOST, timing->boot->key, "it does not also run after a boot");
+        draft_lose(child, LOSS_LOST, timing->boot->key, "the job does not run after a boot");
 }
 
 static void convert_interval(const struct timing *timing)
@@ -181,9 +183,9 @@ static void convert_interval(const struct timing *timing)
                      describe(child->import, line));
     if (text_among(line->key, "OnUnitInactiveSec"))
         draft_lose(child, LOSS_LOST, line->key,
-                   "the interval lies between two starts, and does not begin when a run ends");
+                   "brood measures the interval from start to start, not from the end of a run");
     draft_lose(child, LOSS_NOTE, (timing->boot ?: line)->key,
-               "it is due at each multiple of the interval since 1970, regardless of boots");
+               "the job runs at each multiple of the interval since 1970, regardless of boot time");
 }
 
 /* `timers` are the names of those that were added to `timing`. */
@@ -192,7 +194,7 @@ static void convert_timing(const struct timing *timing, const char *timers)
     struct draft *child = timing->service->child;
     if (timing->calendar == NULL && timing->interval == NULL) {
         draft_lose(child, LOSS_LOST, timers,
-                   "the job has no schedule, and runs once when it is applied");
+                   "the job has no schedule, and runs once when the manifest is applied");
         return;
     }
     if (timing->calendar != NULL) convert_calendar(timing);
@@ -200,10 +202,12 @@ static void convert_timing(const struct timing *timing, const char *timers)
     if (!timing->defers &&
         (timing->calendar || text_among(timing->interval->key, "OnUnitActiveSec")))
         draft_set_text(child, "schedule.overlap", "queue",
-                       "systemd starts a run that is overdue when the previous one ends");
-    draft_lose(child, LOSS_NOTE, timers, "brood keeps the schedule; disable the timer");
+                       "systemd starts an overdue run when the previous run ends");
+    draft_lose(child, LOSS_NOTE, timers,
+               "brood now runs the job on this schedule; disable the timer");
     if (unit_list(timing->service, "WantedBy") != NULL)
-        draft_lose(child, LOSS_NOTE, "WantedBy", "it runs at its due times, and not after a boot");
+        draft_lose(child, LOSS_NOTE, "WantedBy",
+                   "the job runs only at its scheduled times, not after a boot");
 }
 
 /* ------------------------------------------------------------ the service */
@@ -215,12 +219,13 @@ static void make_job(struct draft *child)
     if (!json_is(child->spec, "restart", "transient")) return;
     draft_set_text(child, "restart", "temporary", "a trigger starts it");
     if (json_number(json_member(child->spec, "backoff"), "min_ms") > LIMIT_RESTART_WAIT_MS)
-        draft_lose(child, LOSS_LOST, "RestartSec", "a job is retried after %d s at the latest",
+        draft_lose(child, LOSS_LOST, "RestartSec",
+                   "the delay before a job is retried is limited to %ds",
                    LIMIT_RESTART_WAIT_MS / 1000);
     if (json_member(child->spec, "retries") != NULL) return;
     draft_withdraw_loss(child, "StartLimitBurst");
     draft_set_number(child, "retries", 4, "Restart=, within systemd's default of 5 starts");
-    draft_lose(child, LOSS_NOTE, "Restart", "a run that fails is retried 4 times; see retries");
+    draft_lose(child, LOSS_NOTE, "Restart", "a failed run is retried 4 times; see 'retries'");
 }
 
 void unit_convert_triggers(struct unit *service)
@@ -241,17 +246,19 @@ void unit_convert_triggers(struct unit *service)
             draft_lose(child, unit_list(service, "WantedBy") != NULL ? LOSS_NOTE : LOSS_LOST,
                        "Sockets", "%s: %s", name, UNIT_NO_SOCKET);
         } else if (is_unused(service, name)) {
-            draft_lose(child, LOSS_NOTE, name, "it is not enabled, so it is not imported");
+            draft_lose(child, LOSS_NOTE, name, "not imported, because the unit is not enabled");
         } else if (is_daemon) {
             draft_lose(child, LOSS_LOST, name,
-                       "Restart= keeps it running, so brood starts it when it is applied");
+                       "ignored, because Restart= makes the service a daemon, which brood starts "
+                       "when the manifest is applied");
         } else if (g_str_has_suffix(name, ".path") && starts_at_boot) {
-            draft_lose(child, LOSS_LOST, name,
-                       "brood watches no paths, and starts the daemon when it is applied");
+            draft_lose(
+                child, LOSS_LOST, name,
+                "brood does not watch paths; the daemon starts when the manifest is applied");
         } else if (g_str_has_suffix(name, ".path")) {
             draft_lose(child, LOSS_LOST, name,
-                       "brood watches no paths; give the job a schedule, or let the path unit call "
-                       "brood run");
+                       "brood does not watch paths; give the job a schedule, or make the path unit "
+                       "call 'brood run'");
             make_job(child);
         } else {
             add_timer(&timing, read_trigger(child, path->valuestring));

@@ -4,7 +4,7 @@
 void unit_ignore(struct unit *unit, const struct unit_line *line)
 {
     draft_lose(unit->child, LOSS_NOTE, line->key,
-               "systemd ignores what is invalid in %s, and so does the import", line->place);
+               "the invalid setting at %s is ignored, as in systemd", line->place);
 }
 
 static bool is_in_its_section(const struct unit_line *line)

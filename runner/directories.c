@@ -154,7 +154,7 @@ static bool give_contents(struct exec_context *context, const Brood__Directory *
     g_strlcpy(wanted.holder, context->spec->name, sizeof wanted.holder);
     if (!claim_for_user(context, directory, made, &wanted, other_user)) return false;
     if (!ownership_change(made, &wanted))
-        exec_context_log("not all files in '%s' could be given to its user: %s", directory->path,
+        exec_context_log("cannot change the owner of some files in '%s': %s", directory->path,
                          g_strerror(errno));
     return true;
 }
@@ -198,12 +198,12 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         if (claim(context, directory) &&
             (stays_as_it_is(context, path) || make_one(context, directory, &other_user)))
             continue;
-        if (other_user < 0) exec_context_fail(failure, "directory '%s' cannot be made", path);
+        if (other_user < 0) exec_context_fail(failure, "cannot create directory '%s'", path);
         else
             *failure = start_failure_of(
                 BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
-                "directory '%.200s' is in use by a child of another user (uid %u): "
-                "give both the same user or different paths, or stop that child",
+                "directory '%.200s' is in use by a child that runs as another user (uid %u); use "
+                "the same user or a different path, or stop that child",
                 path, (unsigned)other_user);
         failure->class = BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY;
         return false;
@@ -250,7 +250,7 @@ void directories_remove(const struct exec_context *context)
         int parent = open_below(context, directory->type, above, false);
         if (parent < 0) continue;
         if (!directory_remove_tree(parent, name))
-            exec_context_log("runtime directory '%s' cannot be removed: %s", directory->path,
+            exec_context_log("cannot remove runtime directory '%s': %s", directory->path,
                              g_strerror(errno));
         close(parent);
     }

@@ -43,9 +43,9 @@ static bool read_env_files(struct exec_context *context, bool verbose,
         g_autofree char *text = exec_context_read_file(path, LIMIT_ENV_FILE_BYTES);
         if (text != NULL) variables_parse(found, text);
         else if (!optional && !context->is_cleaning_up)
-            return exec_context_fail(failure, "environment file '%s'", path);
+            return exec_context_fail(failure, "cannot read environment file '%s'", path);
         else if (!optional || (verbose && errno != ENOENT))
-            exec_context_log("environment file '%s' is skipped: %s", path, g_strerror(errno));
+            exec_context_log("skipping environment file '%s': %s", path, g_strerror(errno));
     }
     g_hash_table_foreach(found, set_variable, context);
     return true;
@@ -120,12 +120,12 @@ static bool set_attributes(const Brood__Process *process, bool verbose,
     g_autofree char *score = g_strdup_printf("%d", process->oom_score_adjust);
     if (process->oom_score_adjust != 0 &&
         !kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", score) && verbose)
-        exec_context_log("oom_score_adjust %s is not in force: %s", score, g_strerror(errno));
+        exec_context_log("cannot set oom_score_adjust to %s: %s", score, g_strerror(errno));
     for (size_t i = 0; i < process->n_rlimits; i++)
         if (!set_rlimit(process->rlimits[i], verbose))
-            return exec_context_fail(failure, "rlimits.%s cannot be set", process->rlimits[i]->key);
+            return exec_context_fail(failure, "cannot set rlimits.%s", process->rlimits[i]->key);
     return process->nice == 0 || setpriority(PRIO_PROCESS, 0, process->nice) == 0 ||
-           exec_context_fail(failure, "nice %d cannot be set", process->nice);
+           exec_context_fail(failure, "cannot set nice to %d", process->nice);
 }
 
 static bool add_group(struct warden_start *start, const char *name, struct start_failure *failure)
@@ -135,8 +135,9 @@ static bool add_group(struct warden_start *start, const char *name, struct start
     const struct group *group = is_number ? NULL : getgrnam(name);
     bool exists = is_number || group != NULL;
     if (!exists || start->group_count == WARDEN_GROUPS_MAX) {
-        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false, "group '%s' %s",
-                                    name, exists ? "is one too many" : "does not exist");
+        *failure = start_failure_of(
+            BROOD__CHILD_STATUS__FAILURE__BAD_USER, false, "group '%s' %s", name,
+            exists ? "exceeds the limit on the number of groups" : "does not exist");
         return false;
     }
     start->groups[start->group_count++] = is_number ? (uint32_t)number : group->gr_gid;
@@ -174,10 +175,10 @@ static bool set_privileges(const Brood__ChildSpec *spec, struct start_failure *f
     for (size_t i = 0; i < spec_process(spec)->n_ambient_capabilities; i++) {
         const char *name = spec->process->ambient_capabilities[i];
         if (!raise_ambient(capability_from_name(name)))
-            return exec_context_fail(failure, "this node cannot give it %s", name);
+            return exec_context_fail(failure, "cannot grant capability %s", name);
     }
     return !spec_sandbox(spec)->no_new_privileges || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 ||
-           exec_context_fail(failure, "no_new_privileges cannot be set");
+           exec_context_fail(failure, "cannot set no_new_privileges");
 }
 
 static bool enter_as_user(const struct exec_context *context, const struct warden_start *start,
@@ -187,8 +188,8 @@ static bool enter_as_user(const struct exec_context *context, const struct warde
     const char *directory = context->spec->cwd != NULL ? context->spec->cwd : "/";
     if (spawn_become_user(start, directory, parent, step)) return true;
     if (*step != WARDEN_STEP_DIRECTORY || !context->is_cleaning_up) return false;
-    exec_context_log("working directory '%s': %s; after_stop runs in " INERT_DIRECTORY, directory,
-                     g_strerror(errno));
+    exec_context_log("cannot enter working directory '%s': %s; after_stop runs in " INERT_DIRECTORY,
+                     directory, g_strerror(errno));
     return spawn_become_user(&same_user, INERT_DIRECTORY, parent, step);
 }
 

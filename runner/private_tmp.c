@@ -35,7 +35,7 @@ static void remove_if_unused(int parent, const char *name)
     if (outer < 0) return;
     if (is_private(outer) && flock(outer, LOCK_EX | LOCK_NB) == 0 &&
         !directory_remove_tree(parent, name))
-        exec_context_log("private directory '%s' cannot be removed: %s", name, g_strerror(errno));
+        exec_context_log("cannot remove private directory '%s': %s", name, g_strerror(errno));
     close(outer);
 }
 
@@ -76,7 +76,7 @@ bool private_tmp_make(struct exec_context *context, struct start_failure *failur
     static const char *const paths[PRIVATE_TMPS] = {"/tmp", "/var/tmp"};
     for (size_t i = 0; i < PRIVATE_TMPS; i++)
         if (!make_one(context, paths[i], &context->tmps[i]))
-            return exec_context_fail(failure, "sandbox: a private '%s' cannot be made", paths[i]);
+            return exec_context_fail(failure, "sandbox: cannot create a private '%s'", paths[i]);
     return true;
 }
 

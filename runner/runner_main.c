@@ -123,12 +123,12 @@ static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condi
     uint64_t end_ms = clock_boot_ms() + (uint64_t)hook->timeout_ms;
     runner_spawn(runner, hook);
     while (task->pid > 0) {
-        if (!may_continue(runner)) return g_strdup("it was interrupted because the child ended");
+        if (!may_continue(runner)) return g_strdup("interrupted because the child stopped");
         if (runner_wait(runner, end_ms)) continue;
         task_signal(task, SIGSTOP); /* or a script would go on with its next line */
         descendants_signal(task->pid, SIGKILL);
         task_signal(task, SIGKILL);
-        return g_strdup_printf("it did not end within %" G_GINT64_FORMAT " ms", hook->timeout_ms);
+        return g_strdup_printf("timed out after %" G_GINT64_FORMAT " ms", hook->timeout_ms);
     }
     if (task->failure.class != BROOD__CHILD_STATUS__FAILURE__NONE)
         return g_strdup(task->failure.reason);
@@ -168,7 +168,7 @@ static bool open_cleanup_file(struct runner *runner, struct start_failure *failu
     int file = runner->cleanup_folder >= 0 ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     bool synced = file >= 0 && (runner->context.order->cleanup_only ||
                                 (fsync(file) == 0 && fsync(runner->cleanup_folder) == 0));
-    if (!synced) exec_context_fail(failure, "its clean-up cannot be recorded in '%s'", path);
+    if (!synced) exec_context_fail(failure, "cannot write clean-up record '%s'", path);
     if (file >= 0) close(file);
     return synced;
 }
@@ -178,7 +178,7 @@ static void remove_cleanup_file(const struct runner *runner)
     if (runner->cleanup_folder < 0) return;
     g_autofree char *name = g_path_get_basename(runner->context.order->cleanup_file);
     if (unlinkat(runner->cleanup_folder, name, 0) != 0 && errno != ENOENT)
-        exec_context_log("the record of its clean-up cannot be removed: %s", g_strerror(errno));
+        exec_context_log("cannot remove the clean-up record: %s", g_strerror(errno));
 }
 
 /* ---------------------------------------------------------------- the start */
@@ -220,7 +220,7 @@ static void set_cpu_weight(const Brood__RunnerOrder *order)
     g_autofree char *path = g_build_filename(cgroup, "cpu.weight.nice", NULL);
     g_autofree char *text = g_strdup_printf("%d", nice);
     if (!kernel_file_write(AT_FDCWD, path, text) && errno != ENOENT)
-        exec_context_log("nice %d has no effect on other children: %s", nice, g_strerror(errno));
+        exec_context_log("cannot set the CPU weight for nice %d: %s", nice, g_strerror(errno));
 }
 
 /* Waiting here, instead of failing, uses up no restarts and needs no server. False if the child is
@@ -273,13 +273,13 @@ static bool await_daemon(struct runner *runner)
         if (find_daemon(runner)) return true;
         if (!runner->has_children)
             return fail(runner, BROOD__CHILD_STATUS__FAILURE__CRASH,
-                        "its command has exited, and has left no daemon");
+                        "the command exited without leaving a daemon running");
         runner_wait(runner, clock_boot_ms() + POLL_MS);
     }
     g_autofree char *why = g_strdup_printf(
         "not ready within %" G_GINT64_FORMAT " ms: %s", limit_ms,
-        runner->main.pid > 0 ? "its command has not exited, as process.forking says it does"
-                             : "process.pid_file names none of its processes");
+        runner->main.pid > 0 ? "process.forking is set, but the command has not exited"
+                             : "process.pid_file does not name a process of this child");
     return is_wanted(runner) && fail(runner, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT, why);
 }
 
@@ -323,7 +323,7 @@ static void reload(struct runner *runner)
     const Brood__Reload *how = spec_reload(runner->context.spec);
     uint32_t number = runner->reload; /* another request may come meanwhile */
     char *why = run_hooks(runner, "reload", how->commands, how->n_commands, is_running);
-    if (why == NULL && !is_running(runner)) why = g_strdup("it ended during the reload");
+    if (why == NULL && !is_running(runner)) why = g_strdup("the child stopped during the reload");
     g_free(runner->report.reload_trouble);
     runner->report.reload_trouble = why;
     MESSAGE_SET(&runner->report, reloaded, number);
@@ -521,7 +521,8 @@ int main(void)
 {
     struct runner runner;
     const Brood__RunnerOrder *order = read_order();
-    if (order == NULL) exit_with_error(EXIT_FAILURE, "this program is started by brood's agent");
+    if (order == NULL)
+        exit_with_error(EXIT_FAILURE, "this program must be started by the brood agent");
     if (!runner_open(&runner, order)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
     if (order->has_check_of && !order->weak) become_check(&runner.context, getppid());
     if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_error(EXIT_FAILURE, g_strerror(errno));

@@ -65,13 +65,13 @@ bool sandbox_join(const struct exec_context *context, pid_t runner, struct start
     bool joined = view_open(&view, runner) &&
                   (geteuid() == 0 || setns(open_of(runner, "ns/user"), CLONE_NEWUSER) == 0) &&
                   view_enter(&view);
-    return joined || exec_context_fail(failure, "its sandbox cannot be entered");
+    return joined || exec_context_fail(failure, "cannot enter the sandbox");
 }
 
 bool sandbox_leave(const struct exec_context *context, struct start_failure *failure)
 {
     return context->outside.mounts < 0 || view_enter(&context->outside) ||
-           exec_context_fail(failure, "its sandbox cannot be left");
+           exec_context_fail(failure, "cannot leave the sandbox");
 }
 
 void sandbox_remove(const struct exec_context *context)
@@ -121,10 +121,11 @@ static bool add(GArray *places, const char *path, enum access access, struct sta
 {
     struct place place = {realpath(path, NULL), access, -1};
     if (place.path == NULL)
-        return errno == ENOENT || exec_context_fail(failure, "sandbox: '%s'", path);
+        return errno == ENOENT || exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
     bool copies = strcmp(place.path, "/") != 0;
     if (copies) place.tree = copy_tree(place.path);
-    bool good = !copies || place.tree >= 0 || exec_context_fail(failure, "sandbox: '%s'", path);
+    bool good = !copies || place.tree >= 0 ||
+                exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
     g_array_append_val(places, place);
     return good;
 }
@@ -137,7 +138,7 @@ static bool add_private(GArray *places, const struct private_tmp *tmp,
     struct mount_attr plain = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV};
     bool good = (place.tree >= 0 &&
                  mount_setattr(place.tree, "", AT_EMPTY_PATH, &plain, sizeof plain) == 0) ||
-                exec_context_fail(failure, "sandbox: '%s'", tmp->source);
+                exec_context_fail(failure, "sandbox: cannot mount '%s'", tmp->source);
     g_array_append_val(places, place);
     return good;
 }
@@ -205,11 +206,10 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
     bool allowed = geteuid() == 0 ? view_open(&context->outside, getpid()) : unshare_user();
     if (!allowed || unshare(CLONE_NEWNS) != 0) {
         context->outside.mounts = -1;
-        return exec_context_fail(failure, "sandbox: this node gives it no mount namespace");
+        return exec_context_fail(failure, "sandbox: cannot create a mount namespace");
     }
     if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0)
-        return exec_context_fail(failure,
-                                 "sandbox: its mounts cannot be kept apart (is / a mount point?)");
+        return exec_context_fail(failure, "sandbox: cannot isolate mounts (is / a mount point?)");
     g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
     g_array_set_clear_func(places, place_clear);
     bool good = add_all(places, context, failure);
@@ -217,7 +217,8 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
     mode_t mask = umask(022);
     for (guint i = 0; good && i < places->len; i++) {
         const struct place *place = &g_array_index(places, struct place, i);
-        good = mount_place(place) || exec_context_fail(failure, "sandbox: '%s'", place->path);
+        good = mount_place(place) ||
+               exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
     }
     umask(mask);
     return good;

@@ -118,7 +118,8 @@ static char *find_difference(const struct exec_context *context, const struct pl
         return errno == ENOENT ? g_strdup("does not exist")
                                : g_strdup_printf("cannot be opened: %s", g_strerror(errno));
     const char *difference = NULL;
-    if (!has_mark(opened, mark->mark)) difference = "is not the one that it had before";
+    if (!has_mark(opened, mark->mark))
+        difference = "is not the directory that the child used before";
     else if (mark->filled && !directory_has_files(opened, ".")) difference = "has been emptied";
     close(opened);
     return g_strdup(difference);
@@ -137,11 +138,11 @@ char *state_marks_find_missing(const struct exec_context *context)
         g_autofree char *path = place_path(context, place);
         g_autofree char *shown = g_utf8_make_valid(path, (gssize)strnlen(path, 200));
         const char *node = g_hash_table_lookup(context->variables, "BROOD_NODE");
-        return g_strdup_printf("its data is missing: the %s directory '%s' %s; it starts once "
-                               "the data is back (is a disk not mounted?); 'brood move %s %s "
-                               "--rebind' starts it with whatever is there",
-                               place->state != NULL ? "state" : "data", shown, what,
-                               context->spec->name, node != NULL ? node : "NODE");
+        return g_strdup_printf(
+            "data is missing: the %s directory '%s' %s; the child starts when the data is back (is "
+            "a disk not mounted?); to start it without the data, run 'brood move %s %s --rebind'",
+            place->state != NULL ? "state" : "data", shown, what, context->spec->name,
+            node != NULL ? node : "NODE");
     }
     return NULL;
 }
@@ -171,7 +172,7 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
         int opened = place_open(context, place);
         if (opened < 0) {
             report->n_marks = 0; /* a part of them would replace the whole list */
-            return exec_context_fail(failure, "directory '%.200s' cannot be opened", path);
+            return exec_context_fail(failure, "cannot open directory '%.200s'", path);
         }
         Brood__DataMark *mark = message_new(&brood__data_mark__descriptor);
         mark->path_hash = place->hash;

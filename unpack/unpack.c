@@ -59,7 +59,7 @@ static void limit_memory(void)
 {
     unsigned long pages;
     FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL || fscanf(file, "%lu", &pages) != 1) err(1, "read /proc/self/statm");
+    if (file == NULL || fscanf(file, "%lu", &pages) != 1) err(1, "cannot read /proc/self/statm");
     fclose(file);
     lower_limit(RLIMIT_AS, pages * (rlim_t)getpagesize() + MEMORY_BYTES);
 }
@@ -71,7 +71,8 @@ static void leave_root(void)
     where_allowed(setgroups(0, NULL), "setgroups");
     int given = chown(".", NOBODY, NOBODY);
     where_allowed(given, "chown");
-    if (given == 0 && (setgid(NOBODY) != 0 || setuid(NOBODY) != 0)) err(1, "become nobody");
+    if (given == 0 && (setgid(NOBODY) != 0 || setuid(NOBODY) != 0))
+        err(1, "cannot switch to user nobody");
 }
 
 static void drop_capabilities(void)
@@ -113,7 +114,7 @@ static void confine(void)
     lower_limit(RLIMIT_NPROC, 0); /* nothing of it lives on while the agent inspects the files */
     /* After the change of user, which resets it. */
     if (prctl(PR_SET_PDEATHSIG, (long)SIGKILL) != 0 || getppid() != agent)
-        errx(1, "the agent has gone");
+        errx(1, "the agent has exited");
 }
 
 /* ---------------------------------------------------------------- unpacking */
@@ -146,7 +147,8 @@ static void expect_ok(struct archive *archive, la_ssize_t result)
 static void count_bytes(struct unpacking *unpacking, uint64_t more)
 {
     if (more > unpacking->bytes_max - unpacking->bytes)
-        fail(1, "it unpacks to more than the %" PRIu64 " bytes that an archive of its size may",
+        fail(1,
+             "the unpacked size exceeds the limit of %" PRIu64 " bytes for an archive of this size",
              unpacking->bytes_max);
     unpacking->bytes += more;
 }
@@ -161,7 +163,7 @@ static void expect_room(const struct unpacking *unpacking, uint64_t bytes)
 /* Where a name of the archive goes. */
 static const char *place(struct unpacking *unpacking, const char *name, char path[PATH_MAX])
 {
-    if (name == NULL) fail(1, "the name of an entry cannot be read");
+    if (name == NULL) fail(1, "cannot read the name of an entry");
     int size = snprintf(path, PATH_MAX, "%s/%s/", unpacking->folder, name);
     unsigned depth = 0;
     for (const char *at = path; *at != '\0'; at++)
@@ -169,7 +171,7 @@ static const char *place(struct unpacking *unpacking, const char *name, char pat
     if (size > PATH_BYTES_MAX || depth > LIMIT_UNPACK_DEPTH)
         fail(1, "the path '%.100s' is too long", name);
     if (name[0] == '/' || strstr(path, "/../") != NULL)
-        fail(1, "'%.100s' leads out of its folder", name);
+        fail(1, "path '%.100s' points outside the target directory", name);
     count_bytes(unpacking, depth * NAME_BYTES);
     path[size - 1] = '\0';
     return path;
@@ -202,7 +204,7 @@ static void unpack_entry(struct unpacking *unpacking, struct archive_entry *entr
     if (archive_entry_hardlink(entry) != NULL)
         archive_entry_copy_hardlink(entry, place(unpacking, archive_entry_hardlink(entry), path));
     else if (type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK)
-        fail(1, "'%.100s' is neither a file, a folder nor a link", path);
+        fail(1, "'%.100s' is not a regular file, directory or link", path);
     archive_entry_set_perm(
         entry, type == AE_IFDIR || (archive_entry_perm(entry) & 0111) != 0 ? 0755 : 0644);
     uint64_t size = (uint64_t)archive_entry_size(entry);
@@ -229,7 +231,7 @@ int main(int argc, char **argv)
 {
     struct stat archive;
     if (argc != 3 || fstat(STDIN_FILENO, &archive) != 0 || !S_ISREG(archive.st_mode))
-        fail(2, "usage: brood-unpack FOLDER RESERVE_BYTES < ARCHIVE\n");
+        fail(2, "usage: brood-unpack DIRECTORY RESERVE_BYTES < ARCHIVE\n");
     setlocale(LC_CTYPE, "C.UTF-8"); /* of names */
     tzset();                        /* zip has local times */
     umask(022);
@@ -252,7 +254,8 @@ int main(int argc, char **argv)
          (result = archive_read_next_header(unpacking.in, &entry)) != ARCHIVE_EOF; count++) {
         if (result != ARCHIVE_WARN)
             expect_ok(unpacking.in, result); /* such as an unknown attribute */
-        if (count == LIMIT_UNPACK_ENTRIES) fail(1, "it has more than %d entries", count);
+        if (count == LIMIT_UNPACK_ENTRIES)
+            fail(1, "the archive exceeds the limit of %d entries", count);
         unpack_entry(&unpacking, entry);
     }
     expect_ok(unpacking.out, archive_write_close(unpacking.out));

@@ -11,9 +11,9 @@ static struct request_strings strings; /* too large for a stack that must not gr
 uint32_t dispatch(void *message, size_t size)
 {
     const char *fault =
-        size > WARDEN_MESSAGE_SIZE_MAX ? "it is too large" : request_check(message, size, &strings);
+        size > WARDEN_MESSAGE_SIZE_MAX ? "too large" : request_check(message, size, &strings);
     if (fault != NULL) {
-        log_warning("a message of the agent (%zu bytes) is refused: %s", size, fault);
+        log_warning("rejected a message from the agent (%zu bytes): %s", size, fault);
         return 0;
     }
     uint32_t kind = ((const struct warden_header *)message)->kind;

@@ -48,7 +48,7 @@ static void set_lease(const struct warden_lease *message)
     uint64_t now_ms = clock_boot_ms();
     struct lease_clock former = lease;
     if (!lease_clock_set(&lease, now_ms, message->end_ms, message->lease_ms)) {
-        log_warning("a lease of %llu ms that ends at %llu ms is refused",
+        log_warning("rejected an invalid lease: length %llu ms, expiry at %llu ms",
                     (unsigned long long)message->lease_ms, (unsigned long long)message->end_ms);
         return;
     }
@@ -80,13 +80,13 @@ void fence_enforce(struct process *process, uint64_t now_ms)
     uint64_t kill_ms = lease_clock_kill_ms(&lease);
     if (now_ms >= kill_ms) {
         if (process->kill_sent) return;
-        log_warning("%s: killed, for the lease ends", process->identity.name);
+        log_warning("%s: killed because the lease is expiring", process->identity.name);
         process->fenced = true;
         process_kill(process);
     } else if (now_ms >= stop_ms) {
         loop_wake_at(kill_ms);
         if (process->fenced || process->stopping) return;
-        log_info("%s: asked to end, for the lease does", process->identity.name);
+        log_info("%s: stopping because the lease is about to expire", process->identity.name);
         process->fenced = true;
         stop_begin(process, process->stop_signal, now_ms, kill_ms);
     } else {
@@ -144,7 +144,7 @@ void fence_on_tick(uint64_t now_ms)
     if (!fence_reported) {
         fence_reported = true;
         trace_note(TRACE_LEASE, "ended");
-        log_warning("the lease has ended");
+        log_warning("the lease has expired");
         link_notify_fenced();
     }
     report_unkillable(now_ms);

@@ -68,19 +68,19 @@ enum files_opened files_open(const char *directory, const char *pid_file)
         return FILES_FAILED;
     }
     if (mkdir(directory, 0755) != 0 && errno != EEXIST) {
-        log_error("make %s: %s", directory, log_why(errno));
+        log_error("cannot create %s: %s", directory, log_why(errno));
         return FILES_FAILED;
     }
     if (!acquire_lock(path)) {
         bool other = errno == EWOULDBLOCK;
-        if (other) log_error("%s belongs to another brood agent that is running", directory);
-        else log_error("lock %s: %s", path, log_why(errno));
+        if (other) log_error("%s is in use by another running brood agent", directory);
+        else log_error("cannot lock %s: %s", path, log_why(errno));
         return other ? FILES_LOCKED : FILES_FAILED;
     }
     snprintf(text, sizeof text, "%d\n", getpid());
     if (!store(pid_path, text)) {
         /* A full disk must not stop the node. No pid file is better than a stale one. */
-        log_warning("write %s: %s: going on without it", pid_path, log_why(errno));
+        log_warning("cannot write %s: %s; continuing without a pid file", pid_path, log_why(errno));
         unlink(pid_path);
     }
     return FILES_OPEN;
@@ -144,7 +144,7 @@ void files_load_path(const char *what, char *path, size_t size)
     size_t length = strcspn(text, "\n");
     files_directory_id(id);
     if (text[length] == '\0' || strncmp(text + length + 1, id, strlen(id)) != 0) {
-        log_warning("%s is of another directory: what it names is left alone", name);
+        log_warning("ignoring %s: the file belongs to another data directory", name);
         return;
     }
     text[length] = '\0';

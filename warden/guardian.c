@@ -86,7 +86,8 @@ static void ping_warden(int warden, struct liveness *liveness)
         syscall(SYS_pidfd_send_signal, warden, SIGCHLD, NULL, 0);
         return;
     }
-    log_warning("guardian: the warden does not run: killing it, for its agent to take its place");
+    log_warning(
+        "guardian: the warden is not responding; killing it so that the agent can replace it");
     syscall(SYS_pidfd_send_signal, warden, SIGKILL, NULL, 0);
 }
 
@@ -96,8 +97,9 @@ static void fence(const int descriptors[static KEPT])
 {
     bool late = cgroup_has_fenced(descriptors[KEPT_BASE], ".");
     if (!cgroup_kill_fenced(descriptors[KEPT_BASE]) && write(descriptors[KEPT_KILL], "1", 1) == 1)
-        log_error("guardian: the children cannot be fenced one by one: killed all of them");
-    else if (late) log_warning("guardian: the warden has not fenced in time: killed what is left");
+        log_error("guardian: cannot fence the children individually; killed all of them");
+    else if (late)
+        log_warning("guardian: the warden did not fence in time; killed the remaining processes");
 }
 
 /* Fences on behalf of a warden that is paused or blocked. */
@@ -158,7 +160,7 @@ static _Noreturn void guard(pid_t warden)
     bool gone = descriptors[KEPT_WARDEN] < 0 && errno == ESRCH;
     for (int i = gone ? KEPT_KILL : 0; i <= KEPT_TIMER; i++) {
         if (descriptors[i] >= 0) continue;
-        log_error("guard the children: %s", log_why(errno));
+        log_error("cannot set up the guardian: %s", log_why(errno));
         _exit(1);
     }
     /* If we were reparented, the pidfd may be of another process that reuses the pid. */
@@ -169,9 +171,9 @@ static _Noreturn void guard(pid_t warden)
     if (!gone) watch_warden(descriptors);
     /* ENODEV after a clean leave, or when the next warden was here already: nothing is left. */
     if (write(descriptors[KEPT_KILL], "1", 1) == 1)
-        log_error("warden %d has died: its children and all that they started are killed", warden);
+        log_error("warden %d has died; killed its children and all their processes", warden);
     else if (errno != ENODEV)
-        log_warning("kill the children of warden %d: %s", warden, log_why(errno));
+        log_warning("cannot kill the children of warden %d: %s", warden, log_why(errno));
     _exit(0);
 }
 
@@ -186,7 +188,7 @@ static void start(void)
         guardian.pid = pid;
         return;
     }
-    log_warning("start the guardian: %s", log_why(errno));
+    log_warning("cannot start the guardian: %s", log_why(errno));
     guardian.restart_ms = guardian.started_ms + LIVED_MS;
     loop_wake_at(guardian.restart_ms);
 }
@@ -198,7 +200,7 @@ void guardian_open(char **arguments)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     poke = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (shared == MAP_FAILED || poke < 0) {
-        log_warning("there is no guardian: %s", log_why(errno));
+        log_warning("running without a guardian: %s", log_why(errno));
         shared = NULL;
         return;
     }
@@ -232,7 +234,7 @@ bool guardian_on_end(pid_t pid)
 {
     if (pid != guardian.pid) return false;
     guardian.pid = 0;
-    log_warning("the guardian has ended: starting another");
+    log_warning("the guardian has exited; restarting it");
     uint64_t now_ms = clock_boot_ms();
     if (now_ms - guardian.started_ms >= LIVED_MS) {
         start();

@@ -61,7 +61,7 @@ static bool send_with(const void *message, size_t size, const int *descriptors, 
         return false;
     case EPIPE:
     case ECONNRESET: return true; /* its end will be seen as an event */
-    default: log_warning("send to the agent: %s", log_why(errno)); return true;
+    default: log_warning("cannot send to the agent: %s", log_why(errno)); return true;
     }
 }
 

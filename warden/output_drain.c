@@ -131,7 +131,7 @@ void output_count(struct process *process)
     process->end->lost += lost;
     if (loses) return;
     loses = true;
-    log_warning("output is lost: no agent reads it");
+    log_warning("discarding child output because no agent is reading it");
 }
 
 static void report_lost(void)

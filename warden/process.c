@@ -66,7 +66,7 @@ void process_begin(struct process *process, pid_t pid)
 void process_fail(struct process *process, enum warden_step step, int error)
 {
     warden_assert(!process_is_live(process) && step != 0);
-    log_about(LOG_LEVEL_WARNING, &process->identity, "not started, step %d: %s", (int)step,
+    log_about(LOG_LEVEL_WARNING, &process->identity, "start failed at step %d: %s", (int)step,
               log_why(error));
     process_close(process);
     process->failed_step = (uint8_t)step;
@@ -106,7 +106,7 @@ static bool has_emptied(struct process *process)
     if (cgroup_remove(process)) return true;
     if (process->events < 0) return false; /* the tick polls again */
     if (!cgroup_remove_tree(process))
-        log_about(LOG_LEVEL_WARNING, &process->identity, "its empty cgroup cannot be removed: %s",
+        log_about(LOG_LEVEL_WARNING, &process->identity, "cannot remove its empty cgroup: %s",
                   log_why(errno));
     return true;
 }
@@ -156,10 +156,11 @@ bool process_on_end(pid_t pid, int code, int signal)
     process_enter(process, PROCESS_EXITED);
     process->end->oom = (uint8_t)limits_find_oom(process);
     if (process->failed_step == 0) {
-        log_about(LOG_LEVEL_INFO, &process->identity, "ended %s %d%s%s",
-                  signal != 0 ? "by signal" : "with code", signal != 0 ? signal : code,
+        log_about(LOG_LEVEL_INFO, &process->identity, "%s %d%s%s",
+                  signal != 0 ? "killed by signal" : "exited with code",
+                  signal != 0 ? signal : code,
                   process->end->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
-                  process->fenced ? " (the lease has ended)" : "");
+                  process->fenced ? " (lease expired)" : "");
     }
     settle(process);
     return true;
@@ -200,7 +201,7 @@ void process_report_unkillable(struct process *process)
     if (process->state == PROCESS_EXITED && !cgroup_is_weak()) process_on_events(process);
     if (process->state == PROCESS_ENDED) return;
     process->unkillable = true;
-    log_about(LOG_LEVEL_WARNING, &process->identity, "was killed and lives on: unkillable");
+    log_about(LOG_LEVEL_WARNING, &process->identity, "unkillable: still running after SIGKILL");
     link_notify(process, UNSENT_UNKILLABLE);
 }
 

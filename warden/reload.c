@@ -18,8 +18,8 @@
 #define RENEW_MIN_MS 500
 #define RENEW_MAX_MS 15000
 #define REASON_SIZE 400 /* fits a line of the log */
-#define KEPT "the running agent is kept"
-#define RESTORED "the previous program is started again"
+#define KEPT "keeping the running agent"
+#define RESTORED "restarting the previous program"
 
 enum stage { IDLE, CHECKING, REPLACING, CLOSED };
 
@@ -99,7 +99,7 @@ static void begin_next(void)
     reload.signalled = false;
     log_info("reload: checking the installed program");
     if (start_check()) enter(CHECKING, CHECK_MS);
-    else fail(KEPT ": start the check: %s", log_why(errno));
+    else fail(KEPT ": cannot start the check: %s", log_why(errno));
 }
 
 /* ---------------------------------------------------------------- the replacement */
@@ -118,9 +118,8 @@ static void replace_agent(void)
     uint64_t now_ms = clock_boot_ms();
     uint64_t took_ms = now_ms - reload.began_ms, left_ms = time_left_ms(now_ms);
     if (took_ms + took_ms / 2 > left_ms) {
-        fail(KEPT
-             ": the machine or the servers are too slow now: the check took %llu ms, and a new "
-             "agent would have %llu ms to renew the lease",
+        fail(KEPT ": the machine or the servers are currently too slow: the check took %llu ms, "
+                  "and a new agent would have only %llu ms to renew the lease",
              (unsigned long long)took_ms, (unsigned long long)left_ms);
         return;
     }
@@ -145,8 +144,8 @@ bool reload_on_end(pid_t pid, int code, int signal)
     } else if (size > 0) {
         fail(KEPT ": %.*s", (int)size, reason);
     } else {
-        fail(KEPT ": the installed program ended %s %d without passing its check",
-             signal != 0 ? "by signal" : "with code", signal != 0 ? signal : code);
+        fail(KEPT ": the installed program failed its check (%s %d)",
+             signal != 0 ? "killed by signal" : "exited with code", signal != 0 ? signal : code);
     }
     return true;
 }
@@ -154,8 +153,8 @@ bool reload_on_end(pid_t pid, int code, int signal)
 void reload_on_agent_end(int code, int signal)
 {
     if (reload.stage != REPLACING) return;
-    fail(RESTORED ": the new agent ended %s %d", signal != 0 ? "by signal" : "with code",
-         signal != 0 ? signal : code);
+    fail(RESTORED ": the new agent failed (%s %d)",
+         signal != 0 ? "killed by signal" : "exited with code", signal != 0 ? signal : code);
 }
 
 void reload_on_lease(void)
@@ -174,7 +173,7 @@ void reload_on_tick(uint64_t now_ms)
         loop_wake_at(reload.deadline_ms);
     } else if (reload.stage == CHECKING) {
         abandon_check();
-        fail(KEPT ": the installed program did not finish its check within %d s", CHECK_MS / 1000);
+        fail(KEPT ": the check of the installed program timed out after %ds", CHECK_MS / 1000);
     } else {
         worker_restart(WORKER_KEPT);
         fail(RESTORED ": the new agent did not renew the lease in time");

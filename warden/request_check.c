@@ -37,32 +37,31 @@ static bool parse_strings(char **at, char *end, uint32_t count, char **strings)
 static const char *check_start(struct warden_start *start, size_t size,
                                struct request_strings *strings)
 {
-    if (start->argument_count == 0) return "it has no command";
-    if (start->argument_count > LIMIT_EXEC_STRINGS) return "it has too many arguments";
-    if (start->variable_count > LIMIT_EXEC_STRINGS) return "it has too many variables";
-    if (start->group_count > WARDEN_GROUPS_MAX) return "it has too many groups";
-    if (start->umask > UMASK_MAX) return "its umask is not one";
-    if (start->stop_signal < 1 || start->stop_signal > SIGNAL_MAX)
-        return "its stop signal is not one";
-    if (start->shutdown_ms < -1) return "its shutdown time is negative";
+    if (start->argument_count == 0) return "no command";
+    if (start->argument_count > LIMIT_EXEC_STRINGS) return "too many arguments";
+    if (start->variable_count > LIMIT_EXEC_STRINGS) return "too many variables";
+    if (start->group_count > WARDEN_GROUPS_MAX) return "too many groups";
+    if (start->umask > UMASK_MAX) return "invalid umask";
+    if (start->stop_signal < 1 || start->stop_signal > SIGNAL_MAX) return "invalid stop signal";
+    if (start->shutdown_ms < -1) return "invalid shutdown timeout";
     for (size_t i = 0; i < WARDEN_RESOURCES; i++)
-        if (start->limits[i] > INT64_MAX / 1024) return "its limits are too high";
+        if (start->limits[i] > INT64_MAX / 1024) return "a limit is too high";
     char *at = (char *)start + sizeof *start;
     char *end = (char *)start + size;
     char *directory[2];
     if (!parse_strings(&at, end, start->argument_count, strings->arguments) ||
         !parse_strings(&at, end, start->variable_count, strings->variables) ||
         !parse_strings(&at, end, 1, directory)) {
-        return "its strings are not terminated";
+        return "unterminated strings";
     }
     strings->cleanup_ms = 0;
     if (start->header.kind == WARDEN_START_RUNNER) {
-        if ((size_t)(end - at) < sizeof strings->cleanup_ms) return "it is too short";
+        if ((size_t)(end - at) < sizeof strings->cleanup_ms) return "too short";
         memcpy(&strings->cleanup_ms, at, sizeof strings->cleanup_ms);
         at += sizeof strings->cleanup_ms;
     }
-    if (at != end) return "something follows its strings";
-    if (strings->arguments[0][0] == '\0') return "its command is empty";
+    if (at != end) return "unexpected data after the strings";
+    if (strings->arguments[0][0] == '\0') return "empty command";
     strings->directory = directory[0][0] == '\0' ? "/" : directory[0];
     return NULL;
 }
@@ -70,14 +69,14 @@ static const char *check_start(struct warden_start *start, size_t size,
 const char *request_check(void *message, size_t size, struct request_strings *strings)
 {
     const struct warden_header *header = message;
-    if (size < sizeof *header) return "it is shorter than a header";
-    if (header->size != size) return "its size is not the one that it says";
+    if (size < sizeof *header) return "shorter than a header";
+    if (header->size != size) return "the size does not match the header";
     size_t size_wanted = 0;
     const struct warden_identity *identity = NULL;
     switch (header->kind) {
     case WARDEN_START:
     case WARDEN_START_RUNNER:
-        if (size < sizeof(struct warden_start)) return "it is too short";
+        if (size < sizeof(struct warden_start)) return "too short";
         size_wanted = size; /* strings follow */
         identity = &((const struct warden_start *)message)->identity;
         break;
@@ -103,27 +102,27 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     case WARDEN_HANGING:
     case WARDEN_SHUTDOWN:
     case WARDEN_SERVING: size_wanted = sizeof(struct warden_header); break;
-    default: return "its kind is not known";
+    default: return "unknown message kind";
     }
-    if (size != size_wanted) return "its size does not fit its kind";
-    if (identity != NULL && !request_name_is_good(identity->name)) return "its name is not one";
+    if (size != size_wanted) return "wrong size for the message kind";
+    if (identity != NULL && !request_name_is_good(identity->name)) return "invalid name";
     if (header->kind == WARDEN_START || header->kind == WARDEN_START_RUNNER)
         return check_start(message, size, strings);
     if (header->kind == WARDEN_LEASE &&
         ((const struct warden_lease *)message)->note_size > WARDEN_NOTE_SIZE)
-        return "its note is too long";
+        return "the lease note is too long";
     if (header->kind == WARDEN_SIGNAL) {
         int32_t number = ((const struct warden_signal *)message)->signal;
-        if (number < 1 || number > SIGNAL_MAX) return "its signal is not one";
+        if (number < 1 || number > SIGNAL_MAX) return "invalid signal";
     }
     if (header->kind == WARDEN_RUNNER_REQUEST) {
         uint32_t request = ((const struct warden_runner_request *)message)->request;
-        if (request != RUNNER_READY && request != RUNNER_RELOAD) return "its request is not one";
+        if (request != RUNNER_READY && request != RUNNER_RELOAD) return "invalid runner request";
     }
     if (header->kind == WARDEN_STOP) {
         const struct warden_stop *stop = message;
-        if (stop->signal < 0 || stop->signal > SIGNAL_MAX) return "its signal is not one";
-        if (stop->kill_after_ms < -1) return "its time is negative";
+        if (stop->signal < 0 || stop->signal > SIGNAL_MAX) return "invalid signal";
+        if (stop->kill_after_ms < -1) return "invalid timeout";
     }
     return NULL;
 }

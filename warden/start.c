@@ -38,7 +38,8 @@ void start_refuse_all(void)
 static void refuse(const struct warden_identity *identity, enum warden_step step, int error)
 {
     log_about(LOG_LEVEL_WARNING, identity, "start refused: %s",
-              step == WARDEN_STEP_LEASE ? "the lease is over or about to end" : log_why(error));
+              step == WARDEN_STEP_LEASE ? "the lease has expired or is about to expire"
+                                        : log_why(error));
     link_refuse(identity, step, error);
 }
 
@@ -48,7 +49,7 @@ static struct process *admit(const struct warden_start *start)
     const struct warden_identity *identity = &start->identity;
     struct process *former = table_find_name(identity->name);
     if (former != NULL && former->state != PROCESS_ENDED) {
-        if (former == table_find(identity)) log_about(LOG_LEVEL_INFO, identity, "lives already");
+        if (former == table_find(identity)) log_about(LOG_LEVEL_INFO, identity, "already running");
         else refuse(identity, WARDEN_STEP_TABLE, EEXIST);
         return NULL;
     }
@@ -236,7 +237,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
         /* The agent will see it as starting until it ends. */
-        log_warning("%s: watch its exec: %s", process->identity.name, log_why(errno));
+        log_warning("%s: cannot monitor its start: %s", process->identity.name, log_why(errno));
     }
 }
 

@@ -18,7 +18,8 @@ static void send_signal(const struct process *process, int number)
 {
     if (process->state >= PROCESS_EXITED) return;
     if (kill(process->pid, number) != 0 && errno != ESRCH)
-        log_warning("%s: send signal %d: %s", process->identity.name, number, log_why(errno));
+        log_warning("%s: cannot send signal %d: %s", process->identity.name, number,
+                    log_why(errno));
 }
 
 static bool has_runner(const struct process *process)
@@ -29,7 +30,8 @@ static bool has_runner(const struct process *process)
 static void send_to_runner(const struct process *process, enum runner_request request, int value)
 {
     if (sigqueue(process->pid, SIGRTMIN + (int)request, (union sigval){.sival_int = value}) != 0)
-        log_warning("%s: ask its runner: %s", process->identity.name, log_why(errno));
+        log_warning("%s: cannot send a request to its runner: %s", process->identity.name,
+                    log_why(errno));
 }
 
 /* Without cgroups, finding a child's processes takes a scan of /proc. With many children to fence
@@ -109,8 +111,8 @@ void stop_rest(struct process *process)
     }
     name_left(process);
     if (process->end->left > 0)
-        log_info("%s: has left %u: %s", process->identity.name, process->end->left,
-                 process->end->left_names);
+        log_info("%s: processes remain after the main process exited (%u): %s",
+                 process->identity.name, process->end->left, process->end->left_names);
     if (process->end->sent_signal != 0) {
         if (!process->rest_signalled) signal_rest(process);
         return;
@@ -124,7 +126,7 @@ static struct process *find_live(const struct warden_identity *identity, const c
 {
     struct process *process = table_find(identity);
     if (process == NULL) {
-        log_about(LOG_LEVEL_INFO, identity, "%s asked for, but it is not known", what);
+        log_about(LOG_LEVEL_INFO, identity, "ignoring %s request: process not found", what);
         return NULL;
     }
     return process_is_live(process) ? process : NULL; /* its end is being reported */
@@ -148,7 +150,7 @@ void stop_child(const struct warden_stop *message)
         process_kill(process);
         return;
     }
-    log_info("%s: asked to end with signal %d", process->identity.name, message->signal);
+    log_info("%s: stopping with signal %d", process->identity.name, message->signal);
     stop_begin(process, message->signal, now_ms, kill_ms);
 }
 
@@ -163,7 +165,7 @@ void stop_signal(const struct warden_signal *message)
 
 void stop_forward_runner_request(const struct warden_runner_request *message)
 {
-    struct process *process = find_live(&message->identity, "a request to its runner");
+    struct process *process = find_live(&message->identity, "a runner");
     if (process != NULL && has_runner(process))
         send_to_runner(process, (enum runner_request)message->request, message->value);
 }
@@ -190,7 +192,7 @@ static void kill_late(struct process *process)
 {
     process->end->late = true;
     if (process->state == PROCESS_EXITED) name_left(process);
-    log_warning("%s: killed, it did not end in time%s%s", process->identity.name,
+    log_warning("%s: killed because it did not stop in time%s%s", process->identity.name,
                 process->end->left > 0 ? ": " : "", process->end->left_names);
     process_kill(process);
 }

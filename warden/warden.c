@@ -119,7 +119,7 @@ static void on_leave_limit(uint64_t now_ms)
     }
     bool childless = process_live_count() == 0;
     if (childless && warden.childless) {
-        log_warning("the agent does not end: it is killed");
+        log_warning("the agent did not exit in time; killing it");
         warden.leave_ms = NEVER_MS;
         warden.may_retry = false;
         worker_signal(SIGKILL);
@@ -158,7 +158,7 @@ static void on_message(void *message, size_t size)
     uint32_t kind = dispatch(message, size);
     if (kind == WARDEN_SHUTDOWN) {
         warden.agent_agreed = true;
-        leave("the agent says so");
+        leave("requested by the agent");
     } else if (kind == WARDEN_DELAY_LEAVE) {
         const struct warden_delay_leave *delay = message;
         uint64_t leave_ms = clock_boot_ms() + delay->delay_ms + LEAVE_AGENT_MS;
@@ -417,13 +417,13 @@ static bool open_cgroups(const struct options *options)
                    cgroup_clear(base, interrupt, on_wait_for_leftovers);
     process_close_one(&interrupt);
     if (!cleared) {
-        log_info("asked to end while waiting for a former warden's processes");
+        log_info("shutdown requested while waiting for the processes of a previous warden");
         return false;
     }
     cgroup_open();
     limits_open(name);
     if (!files_store_path("cgroup", cgroup_path())) {
-        log_error("store the cgroup's path: %s", log_why(errno));
+        log_error("cannot save the cgroup path: %s", log_why(errno));
         return false;
     }
     return true;
@@ -442,7 +442,7 @@ int main(int argc, char **argv)
     if (opened != FILES_OPEN) return opened == FILES_LOCKED ? EXIT_LOCKED : EXIT_FAILED;
     if (!open_signals() || !loop_open() || !loop_add(warden.signals, EPOLLIN, SOURCE_SIGNALS, 0) ||
         !start_open() || !output_open() || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
-        log_error("start: %s", log_why(errno));
+        log_error("cannot start: %s", log_why(errno));
         files_close();
         return EXIT_FAILED;
     }

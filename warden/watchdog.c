@@ -43,7 +43,9 @@ static void inspect_device(const char *device)
     watchdog.original_s = watchdog.timeout_s;
     log_info("using the watchdog %s (%.32s)", device, (const char *)info.identity);
     if ((info.options & WDIOF_MAGICCLOSE) == 0)
-        log_warning("%s stops whenever it is closed, so also if the warden is killed", device);
+        log_warning("the watchdog %s is disarmed whenever it is closed, including when the warden "
+                    "is killed",
+                    device);
 }
 
 bool watchdog_open(const char *device, uint64_t lease_ms)
@@ -51,7 +53,7 @@ bool watchdog_open(const char *device, uint64_t lease_ms)
     if (device != NULL) {
         watchdog.device = open(device, O_WRONLY | O_CLOEXEC | O_NONBLOCK);
         if (watchdog.device < 0) {
-            log_error("open the watchdog %s: %s%s", device, log_why(errno),
+            log_error("cannot open the watchdog %s: %s%s", device, log_why(errno),
                       errno == EBUSY
                           ? "; only one program can use it: unset RuntimeWatchdogSec= in "
                             "systemd's system.conf, stop the watchdog daemon, or use "
@@ -74,8 +76,8 @@ void watchdog_set_lease(uint64_t lease_ms)
     watchdog.wanted_s = timeout_s;
     /* The driver may round it, and returns what it has set. */
     if (ioctl(watchdog.device, WDIOC_SETTIMEOUT, &timeout_s) != 0) {
-        log_warning("set the watchdog's timeout to %d s: %s; it remains %d s", watchdog.wanted_s,
-                    log_why(errno), watchdog.timeout_s);
+        log_warning("cannot set the watchdog's timeout to %d s: %s; it remains %d s",
+                    watchdog.wanted_s, log_why(errno), watchdog.timeout_s);
         return;
     }
     watchdog.timeout_s = timeout_s;
@@ -89,8 +91,8 @@ void watchdog_on_tick(uint64_t now_ms, bool starve)
     if (watchdog.device < 0) return;
     if (starve != watchdog.starved) {
         if (starve)
-            log_error("the watchdog is no longer fed: it resets the machine unless the processes "
-                      "that have outlived the lease end first");
+            log_error("the watchdog is no longer fed, because processes are still running after "
+                      "the lease expired; the machine will be reset unless they exit");
         else log_info("the watchdog is fed again");
         watchdog.starved = starve;
         watchdog.next_ms = now_ms;
@@ -100,7 +102,7 @@ void watchdog_on_tick(uint64_t now_ms, bool starve)
         watchdog.next_ms = now_ms + FEED_MS;
         /* Any byte but V, the magic close character. */
         if (!starve && write(watchdog.device, "", 1) != 1)
-            log_warning("feed the watchdog: %s", log_why(errno));
+            log_warning("cannot feed the watchdog: %s", log_why(errno));
     }
     loop_wake_at(watchdog.next_ms);
 }
@@ -109,13 +111,13 @@ void watchdog_close(void)
 {
     if (watchdog.device < 0) return;
     if (watchdog.starved) {
-        log_error("the watchdog stays armed: a process has outlived the lease");
+        log_error("the watchdog stays armed: a process is still running after the lease expired");
     } else {
         /* A device that cannot be stopped (nowayout) then leaves a shutdown its usual time. */
         if (watchdog.timeout_s != watchdog.original_s)
             ioctl(watchdog.device, WDIOC_SETTIMEOUT, &watchdog.original_s);
         if (write(watchdog.device, "V", 1) != 1)
-            log_warning("stop the watchdog: %s", log_why(errno));
+            log_warning("cannot stop the watchdog: %s", log_why(errno));
     }
     close(watchdog.device);
     watchdog.device = -1;

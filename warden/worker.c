@@ -41,7 +41,8 @@ static int lease_socket = -1;
 static void open_lease_socket(int descriptor)
 {
     lease_socket = descriptor;
-    if (!loop_add(descriptor, EPOLLIN, SOURCE_LEASE, 0)) log_warning("listen for the lease");
+    if (!loop_add(descriptor, EPOLLIN, SOURCE_LEASE, 0))
+        log_warning("cannot listen for lease renewals");
 }
 
 static void close_lease_socket(void)
@@ -62,18 +63,18 @@ void worker_receive_lease(void)
             return;
         }
         const char *fault = (size_t)size > sizeof message
-                                ? "it is too long"
+                                ? "too large"
                                 : request_check(&message, (size_t)size, NULL);
         if (fault == NULL && message.header.kind == WARDEN_LEASE) {
             fence_set_lease(&message);
         } else if (fault == NULL && message.header.kind == WARDEN_GRANTED) {
             worker.renewed = true;
         } else if (fault == NULL && message.header.kind == WARDEN_HANGING) {
-            log_warning("the agent hangs: it is killed, and another one started");
+            log_warning("the agent is not responding; killing and restarting it");
             worker_signal(SIGKILL);
         } else {
-            log_warning("a message about the lease is refused: %s",
-                        fault != NULL ? fault : "its kind");
+            log_warning("rejected a lease message: %s",
+                        fault != NULL ? fault : "unexpected message kind");
         }
     }
 }
@@ -124,7 +125,7 @@ static _Noreturn void run(int socket, int lease)
     unblock_signals();
     if (runs_kept) run_kept(KEPT_FD);
     execvp(worker.arguments[0], worker.arguments);
-    log_error("run the agent %s: %s", worker.arguments[0], log_why(errno));
+    log_error("cannot run the agent %s: %s", worker.arguments[0], log_why(errno));
     _exit(EXIT_NO_WORKER);
 }
 
@@ -145,7 +146,7 @@ static _Noreturn void run_check(int output)
     unblock_signals();
     execvp(arguments[0], arguments);
     char text[LOG_LINE_SIZE];
-    snprintf(text, sizeof text, "run %s: %s", arguments[0], log_why(errno));
+    snprintf(text, sizeof text, "cannot run %s: %s", arguments[0], log_why(errno));
     ssize_t ignored = write(STDERR_FILENO, text, strlen(text));
     (void)ignored;
     _exit(EXIT_NO_WORKER);
@@ -184,7 +185,7 @@ void worker_start(void)
     int pair[2], lease_pair[2];
     worker.restart_ms = NEVER_MS;
     if (!open_sockets(pair, lease_pair)) {
-        log_warning("make the sockets for the agent: %s", log_why(errno));
+        log_warning("cannot create the sockets for the agent: %s", log_why(errno));
         start_later();
         return;
     }
@@ -198,13 +199,13 @@ void worker_start(void)
     if (pid < 0) {
         close(pair[0]);
         close(lease_pair[0]);
-        log_warning("start the agent: %s", log_why(saved));
+        log_warning("cannot start the agent: %s", log_why(saved));
         start_later();
         return;
     }
     worker.pid = pid;
     worker.started_ms = clock_boot_ms();
-    log_info("the agent is started, pid %d", pid);
+    log_info("started the agent, pid %d", pid);
     open_lease_socket(lease_pair[0]);
     link_open(pair[0], worker.starts++, fence_lease());
 }
@@ -220,7 +221,7 @@ bool worker_on_end(int code, int signal)
     worker_receive_lease(); /* apply its last renewal */
     close_lease_socket();
     link_close();
-    log_info("the agent has ended %s %d", signal != 0 ? "by signal" : "with code",
+    log_info("the agent has stopped: %s %d", signal != 0 ? "killed by signal" : "exited with code",
              signal != 0 ? signal : code);
     if (clock_boot_ms() - worker.started_ms >= LIVED_MS) worker.delay_ms = DELAY_MIN_MS;
     bool restarting = worker.restarting;

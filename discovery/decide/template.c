@@ -108,13 +108,13 @@ static const char *read_open(struct parser *parser, char *tag)
         kind++;
     bool is_named = kind == SECTION_NAME || kind == SECTION_GROUP;
     if (kind == SECTION_TOP || (is_named ? !name_is_valid(name) : *name != '\0'))
-        return "a section begins with {{#group NAME}}, {{#name NAME}}, {{#services}} or "
+        return "a section must begin with {{#group NAME}}, {{#name NAME}}, {{#services}} or "
                "{{#members}}";
     if (kind != SECTION_MEMBERS && parser->depth > 0)
-        return "only {{#members}} can begin within another section";
+        return "only {{#members}} can be nested in another section";
     if (kind == SECTION_MEMBERS &&
         (open->section->kind != SECTION_SERVICES || open->part != PART_BODY))
-        return "{{#members}} belongs into {{#services}}, before its {{separator}} and {{else}}";
+        return "{{#members}} must be inside {{#services}}, before its {{separator}} and {{else}}";
     struct section *section = section_new(kind, is_named ? name : NULL);
     add_piece(parser, (struct piece){SECTION, .section = section});
     parser->open[++parser->depth] = (struct open_section){section, PART_BODY, parser->at};
@@ -125,7 +125,7 @@ static const char *read_close(struct parser *parser, const char *word)
 {
     if (parser->depth == 0 ||
         strcmp(word, section_words[parser->open[parser->depth].section->kind]) != 0)
-        return "this ends no section that has begun";
+        return "the closing tag does not match an open section";
     parser->depth--;
     return NULL;
 }
@@ -134,7 +134,8 @@ static const char *read_part(struct parser *parser, enum part part)
 {
     struct open_section *open = &parser->open[parser->depth];
     if (parser->depth == 0 || open->part >= part)
-        return "{{separator}} and {{else}} belong into a section, once each and in this order";
+        return "{{separator}} and {{else}} must be inside a section, at most once each and in this "
+               "order";
     open->part = part;
     add_part(open->section, part);
     return NULL;
@@ -148,9 +149,10 @@ static const char *read_field(struct parser *parser, char *tag)
     if (fallback != NULL) *fallback++ = '\0';
     if (!g_strv_contains(plain, g_strstrip(tag)) && !g_str_has_prefix(tag, "ports.") &&
         !g_str_has_prefix(tag, "meta."))
-        return "the fields are name, service, node, address, host, ports.LABEL and meta.KEY";
+        return "unknown field; the fields are name, service, node, address, host, ports.LABEL and "
+               "meta.KEY";
     if (parser->depth == 0 || open->part != PART_BODY)
-        return "a field belongs into a section, before its {{separator}} and {{else}}";
+        return "a field must be inside a section, before its {{separator}} and {{else}}";
     if (open->section->kind == SECTION_SERVICES && strcmp(tag, "service") != 0)
         return "outside {{#members}}, the only field of {{#services}} is {{service}}";
     add_piece(parser,
@@ -185,7 +187,7 @@ static bool parse_tag(struct parser *parser, const char *begin)
         return true;
     }
     const char *end = strstr(begin, "}}");
-    if (end == NULL) return refuse(parser, begin, "'}}' is missing; '{{{{' is a literal '{{'");
+    if (end == NULL) return refuse(parser, begin, "missing '}}'; write '{{{{' for a literal '{{'");
     g_autofree char *tag = g_strndup(begin + 2, (size_t)(end - begin - 2));
     g_strstrip(tag);
     bool is_field =
@@ -202,13 +204,14 @@ static bool parse_tag(struct parser *parser, const char *begin)
 static bool parse(struct parser *parser, size_t size)
 {
     const char *end = parser->start + strlen(parser->start);
-    if (size > LIMIT_TEMPLATE_BYTES) return refuse(parser, end, "a template has at most 1 MiB");
-    if (end != parser->start + size) return refuse(parser, end, "a zero byte: this is not text");
+    if (size > LIMIT_TEMPLATE_BYTES)
+        return refuse(parser, end, "the template exceeds the limit of 1 MiB");
+    if (end != parser->start + size) return refuse(parser, end, "the template contains a NUL byte");
     for (const char *begin; (begin = strstr(parser->at, "{{")) != NULL;)
         if (!parse_tag(parser, begin)) return false;
     add_text(parser, end);
     return parser->depth == 0 ||
-           refuse(parser, parser->open[parser->depth].tag, "this section never ends");
+           refuse(parser, parser->open[parser->depth].tag, "the section is not closed");
 }
 
 struct text_template *template_new(const char *text, size_t size, GError **error)
@@ -299,8 +302,8 @@ static struct members find_items(struct renderer *renderer, const struct section
         look_up(renderer, section->kind == SECTION_NAME ? MEMBERS_OF_NAME : MEMBERS_OF_GROUP,
                 section->name);
     if (members.outcome == MEMBERS_ABSENT && g_hash_table_size(renderer->looked_up) > before)
-        g_string_append_printf(renderer->notes, "there is no %s '%s'\n",
-                               section_words[section->kind], section->name);
+        g_string_append_printf(renderer->notes, "%s '%s' not found\n", section_words[section->kind],
+                               section->name);
     return members;
 }
 
@@ -314,8 +317,9 @@ static bool render_field(struct renderer *renderer, const struct piece *field, s
     g_autofree char *value = value_of(scope.member, field->text);
     if (value != NULL ? !is_word(value) : field->fallback == NULL) {
         g_string_append_printf(
-            renderer->notes, "'%s' is left out: its %s is %s\n", scope.member->name, field->text,
-            value == NULL ? "missing" : "not one word of letters, digits and " SAFE_MARKS);
+            renderer->notes, "member '%s' is omitted: its %s is %s\n", scope.member->name,
+            field->text,
+            value == NULL ? "missing" : "not a single word of letters, digits and " SAFE_MARKS);
         return false;
     }
     g_string_append(renderer->text, value != NULL ? value : field->fallback);

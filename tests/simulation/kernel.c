@@ -127,12 +127,12 @@ static void call_log(void *data, const char *line)
 {
     const struct kernel *kernel = data;
     trace("warden: %s", line);
-    if (strstr(line, ", for the lease ")) lease_checks_fenced(kernel->number);
-    if (strstr(line, "asked to end, for the lease does")) coverage_count(COVERED_FENCED_GRACEFULLY);
-    if (strstr(line, "killed, for the lease ends")) coverage_count(COVERED_FENCED_BY_KILL);
-    if (strstr(line, "killed, it did not end in time"))
+    if (strstr(line, " because the lease is ")) lease_checks_fenced(kernel->number);
+    if (strstr(line, "stopping because the lease is")) coverage_count(COVERED_FENCED_GRACEFULLY);
+    if (strstr(line, "killed because the lease is")) coverage_count(COVERED_FENCED_BY_KILL);
+    if (strstr(line, "killed because it did not stop in time"))
         coverage_count(COVERED_KILLED_AFTER_SIGTERM);
-    if (strstr(line, "not started, step")) coverage_count(COVERED_NO_PROGRAM);
+    if (strstr(line, "start failed at step")) coverage_count(COVERED_NO_PROGRAM);
     if (strstr(line, "start refused")) coverage_count(COVERED_START_REFUSED);
 }
 

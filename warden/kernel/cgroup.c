@@ -118,15 +118,16 @@ static bool kill_and_wait(const char *path, int watch, int interrupt, cgroup_wai
 {
     char file[WARDEN_CGROUP_SIZE + 32];
     if (!cgroup_is_populated(watch)) return true;
-    log_warning("processes of a former warden live in %s: killing them", path);
+    log_warning("killing processes that a previous warden left in %s", path);
     snprintf(file, sizeof file, "%s/cgroup.kill", path);
-    if (!kernel_file_write(AT_FDCWD, file, "1")) log_warning("kill %s: %s", path, log_why(errno));
+    if (!kernel_file_write(AT_FDCWD, file, "1"))
+        log_warning("cannot kill the processes in %s: %s", path, log_why(errno));
     for (unsigned polls = 1; cgroup_is_populated(watch); polls++) {
         on_wait(cgroup_has_fenced(AT_FDCWD, path));
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
         if (poll(polled, 2, CLEAR_POLL_MS) == 0 && polls % CLEAR_WARNING_POLLS == 0) {
-            log_warning("waiting still for the processes in %s to die", path);
+            log_warning("still waiting for the processes in %s to exit", path);
             /* Otherwise systemd would time the start out, again and again. */
             brood_notify("READY=1\nSTATUS=Waiting for unkillable processes of the previous run");
         }
@@ -152,7 +153,7 @@ bool cgroup_clear(const char *path, int interrupt, cgroup_wait_hook *on_wait)
         removed = kernel_tree_remove(AT_FDCWD, path);
         int reason = errno;
         populated = cgroup_is_populated(watch);
-        if (!removed && !populated) log_warning("remove %s: %s", path, log_why(reason));
+        if (!removed && !populated) log_warning("cannot remove %s: %s", path, log_why(reason));
     }
     close(watch);
     return !interrupted;
@@ -175,7 +176,7 @@ static bool start_probe(int directory)
 static bool try_out(const char **what)
 {
     const struct process probe = {.identity.name = "probe", .ends_with_lease = true};
-    *what = "make a cgroup in";
+    *what = "create a cgroup in";
     int directory = cgroup_make(&probe);
     if (directory < 0) return false;
     *what = "find cgroup.kill (Linux 5.14) in";
@@ -184,7 +185,8 @@ static bool try_out(const char **what)
         *what = "start a process in";
         good = start_probe(directory);
         if (!good && errno == ECHILD) {
-            log_info("the kernel kills clones into a cgroup: processes enter theirs afterwards");
+            log_info("this kernel kills processes started with CLONE_INTO_CGROUP; moving processes "
+                     "into their cgroup after the clone instead");
             spawn_enter_cgroup_late();
             good = start_probe(directory);
         }
@@ -219,14 +221,14 @@ void cgroup_open(void)
     errno = ENOENT;
     if (base.path[0] == '\0') goto weak;
     warn_unless_delegated();
-    what = "make";
+    what = "create";
     if (mkdir(base.path, 0755) != 0 && errno != EEXIST) goto weak;
     what = "open";
     base.directory = open(base.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (base.directory < 0) goto weak;
     if (try_out(&what)) return;
 weak:
-    log_warning("containment is weak (sessions, not cgroups): %s %s: %s", what,
+    log_warning("containment is weak (sessions, not cgroups): cannot %s %s: %s", what,
                 base.path[0] == '\0' ? "cgroup v2" : base.path, log_why(errno));
     cgroup_close();
 }
@@ -236,7 +238,7 @@ void cgroup_close(void)
     if (base.directory >= 0) {
         close(base.directory);
         base.directory = -1;
-        if (rmdir(base.path) != 0) log_warning("remove %s: %s", base.path, log_why(errno));
+        if (rmdir(base.path) != 0) log_warning("cannot remove %s: %s", base.path, log_why(errno));
     }
     base.path[0] = '\0';
 }
@@ -283,7 +285,8 @@ bool cgroup_enable(const char *controller)
                    line_lists(offered, controller);
     if (enabled && !kernel_file_write(own, control, word)) {
         enabled = errno == EBUSY && enter_leaf(own) && kernel_file_write(own, control, word);
-        if (!enabled) log_info("no %s controller below ours: %s", controller, log_why(errno));
+        if (!enabled)
+            log_info("cannot enable the %s cgroup controller: %s", controller, log_why(errno));
     }
     close(own);
     return enabled && kernel_file_write(base.directory, control, word);
@@ -337,7 +340,7 @@ void cgroup_kill(const struct process *process)
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "/cgroup.kill");
     if (!kernel_file_write(base.directory, entry, "1") && errno != ENOENT)
-        log_warning("%s: kill its cgroup: %s", process->identity.name, log_why(errno));
+        log_warning("%s: cannot kill its cgroup: %s", process->identity.name, log_why(errno));
 }
 
 bool cgroup_remove(const struct process *process)

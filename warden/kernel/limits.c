@@ -42,15 +42,17 @@ static void open_cgroup1(enum warden_resource resource, const char *id)
     char proof[PLACE_SIZE];
     char *base = bases[resource];
     if (!cgroup_find_base(controllers[resource], id, base, BASE_SIZE)) return;
-    if (!kernel_tree_remove(AT_FDCWD, base)) log_warning("clear %s: %s", base, log_why(errno));
+    if (!kernel_tree_remove(AT_FDCWD, base))
+        log_warning("cannot remove %s: %s", base, log_why(errno));
     if (mkdir(base, 0755) != 0 && errno != EEXIST) {
-        log_info("no limit of %s by cgroups: make %s: %s", controllers[resource], base,
-                 log_why(errno));
+        log_info("cgroup %s limits are not available: cannot create %s: %s", controllers[resource],
+                 base, log_why(errno));
         goto none;
     }
     snprintf(proof, sizeof proof, "%s/%s", base, proofs[resource]);
     if (access(proof, W_OK) == 0) return;
-    log_info("no limit of %s by cgroups: %s: %s", controllers[resource], proof, log_why(errno));
+    log_info("cgroup %s limits are not available: cannot write %s: %s", controllers[resource],
+             proof, log_why(errno));
     rmdir(base);
 none:
     base[0] = '\0';
@@ -62,7 +64,7 @@ static void clear_former(const char *controller)
     char former[BASE_SIZE];
     files_load_path(controller, former, sizeof former);
     if (former[0] != '\0' && !kernel_tree_remove(AT_FDCWD, former))
-        log_warning("clear %s: %s", former, log_why(errno));
+        log_warning("cannot remove %s: %s", former, log_why(errno));
 }
 
 /* The children then run out of memory within their own cgroup. Otherwise the whole machine would
@@ -72,9 +74,12 @@ static void reserve_memory(void)
     char path[WARDEN_CGROUP_SIZE + 16];
     uint64_t bytes = has_cgroup2[WARDEN_MEMORY] ? node_memory_for_children() : 0;
     snprintf(path, sizeof path, "%s/memory.max", cgroup_path());
-    if (bytes == 0) log_info("no memory is reserved: that needs cgroup v2's memory controller");
+    if (bytes == 0)
+        log_info("no memory is reserved for the system: the cgroup v2 memory controller is not "
+                 "available");
     else if (!write_number(AT_FDCWD, path, bytes))
-        log_warning("no memory is reserved: write %s: %s", path, log_why(errno));
+        log_warning("no memory is reserved for the system: cannot write %s: %s", path,
+                    log_why(errno));
     else
         log_info("the children may use %llu MiB of memory together",
                  (unsigned long long)bytes >> 20);
@@ -87,7 +92,8 @@ void limits_open(const char *id)
         has_cgroup2[i] = cgroup_enable(controllers[i]);
         if (!has_cgroup2[i]) open_cgroup1((enum warden_resource)i, id);
         if (!files_store_path(controllers[i], bases[i]))
-            log_warning("store where the limits of %s are: %s", controllers[i], log_why(errno));
+            log_warning("cannot save the path of the %s cgroup: %s", controllers[i],
+                        log_why(errno));
     }
     reserve_memory();
 }
@@ -96,7 +102,7 @@ void limits_close(void)
 {
     for (int i = 0; i < WARDEN_RESOURCES; i++) {
         if (bases[i][0] != '\0' && !kernel_tree_remove(AT_FDCWD, bases[i]))
-            log_warning("remove %s: %s", bases[i], log_why(errno));
+            log_warning("cannot remove %s: %s", bases[i], log_why(errno));
         bases[i][0] = '\0';
         files_store_path(controllers[i], "");
     }
@@ -220,7 +226,7 @@ void limits_remove(struct process *process)
         if (process->limits[i] != WARDEN_CGROUP1) continue;
         place_of(place, (enum warden_resource)i, &process->identity, "");
         if (!kernel_tree_remove(AT_FDCWD, place))
-            log_warning("remove %s: %s", place, log_why(errno));
+            log_warning("cannot remove %s: %s", place, log_why(errno));
     }
 }
 

@@ -18,7 +18,7 @@ extern const char __executable_start[], edata[]; /* the linker's */
 void memory_lock(void)
 {
     if (mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) != 0) {
-        log_warning("memory is not locked: %s", log_why(errno));
+        log_warning("cannot lock memory: %s", log_why(errno));
         return;
     }
     uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);

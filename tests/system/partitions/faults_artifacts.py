@@ -110,7 +110,7 @@ def a_build_is_pushed_upgraded_broken_and_taken_back_on_machines_that_share_no_f
         lambda: "disk_low" in cluster.get("/v1/cluster?stale", server=follower).text,
     )
     said = release(cluster, 5, exit_code=4, serving=2)
-    expect(f"server {follower} has no room" in said, f"a full disk on one server: {said}")
+    expect(f"server {follower} has no space" in said, f"a full disk on one server: {said}")
     filler.unlink()
     wait_until(
         "it has noticed",

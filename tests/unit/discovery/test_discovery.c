@@ -266,7 +266,7 @@ static enum template_outcome render(const char *source, GString *text, GString *
     return outcome;
 }
 
-#define PORTLESS "'portless' is left out: its ports.http is missing\n"
+#define PORTLESS "member 'portless' is omitted: its ports.http is missing\n"
 static const struct {
     const char *source, *text, *notes;
 } renderings[] = {
@@ -275,7 +275,7 @@ static const struct {
     {"{{#name db}}{{name}}{{separator}},{{else}}none{{/name}}", "db", ""},
     {"{{#group idle}}{{name}}{{separator}},{{else}}none{{/group}}", "none", ""},
     {"{{#group wbe}}{{name}}{{/group}}{{#group wbe}}{{else}}-{{/group}}{{#name bd}}{{/name}}", "-",
-     "there is no group 'wbe'\nthere is no name 'bd'\n"},
+     "group 'wbe' not found\nname 'bd' not found\n"},
     {"{{#services}}{{service}}{{separator}} {{/services}}", "asleep db private", ""},
     {"{{#services}}\n{{service}}:\n  {{#members}}\n  {{service}}/{{name}}\n  {{/members}}\n"
      "{{separator}}\n-\n{{/services}}\n",
@@ -318,17 +318,17 @@ END_TEST
 static const struct {
     const char *source, *message;
 } mistakes[] = {
-    {"{{separator}}", "belong into a section"},
+    {"{{separator}}", "must be inside a section"},
     {"{{#group a}}{{else}}{{separator}}", "in this order"},
-    {"{{#group a}}{{separator}}{{name}}", "a field belongs"},
-    {"{{#members}}", "belongs into {{#services}}"},
-    {"{{#services}}{{else}}{{#members}}", "belongs into {{#services}}"},
-    {"{{#services}}{{#members}}{{#members}}", "belongs into {{#services}}"},
+    {"{{#group a}}{{separator}}{{name}}", "a field must be inside"},
+    {"{{#members}}", "must be inside {{#services}}"},
+    {"{{#services}}{{else}}{{#members}}", "must be inside {{#services}}"},
+    {"{{#services}}{{#members}}{{#members}}", "must be inside {{#services}}"},
     {"{{#services}}{{#group a}}", "only {{#members}}"},
     {"{{#services}}{{host}}", "the only field"},
-    {"{{#services web}}", "a section begins with"},
-    {"{{#services}}{{#members}}{{/services}}", "ends no section"},
-    {"\n{{#services}}\n{{#members}}{{/members}}", "line 2: this section never ends"},
+    {"{{#services web}}", "a section must begin with"},
+    {"{{#services}}{{#members}}{{/services}}", "does not match an open section"},
+    {"\n{{#services}}\n{{#members}}{{/members}}", "line 2: the section is not closed"},
 };
 
 START_TEST(a_mistake_in_a_template_is_explained)

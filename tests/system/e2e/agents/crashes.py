@@ -228,7 +228,7 @@ def an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster)
     os.kill(cluster.child("web")["pid"], signal.SIGKILL)  # news that it will want to record
     wait_until(
         "the warden has seen the end",
-        lambda: "ended by signal 9" in log.read_text(),
+        lambda: "killed by signal 9" in log.read_text(),
         10 * cluster.slow,
     )
     cluster.kill("warden-n1")

@@ -86,7 +86,7 @@ def a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
     for text, words in (
         (None, "No such file"),
         ("#!/bin/sh\necho cannot load a library >&2; exit 127\n", "cannot load a library"),
-        ("#!/bin/sh\n", "without passing its check"),
+        ("#!/bin/sh\n", "failed its check (exited with code 0)"),
     ):
         with replaced(cluster.brood, text):
             expect_failure(cluster, words)
@@ -107,7 +107,9 @@ def a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
     expect(process_alive(agent), "a failed reload has ended the agent")
 
     with replaced(cluster.brood, passes_check_then("exit 1")):
-        expect_new_session(cluster, lambda: expect_failure(cluster, "new agent ended with code 1"))
+        expect_new_session(
+            cluster, lambda: expect_failure(cluster, "new agent failed (exited with code 1)")
+        )
         expect_new_session(cluster, lambda: cluster.kill("agent-n1"))
     cluster.install(cluster.build)
     expect_success(cluster)

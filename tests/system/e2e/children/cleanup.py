@@ -53,7 +53,7 @@ def a_killed_runner_is_cleaned_up_once_and_before_the_next_start(cluster):
     replace_agent(cluster)
 
     # One clean-up that takes long does not hold up the others.
-    for child, words in ((failing, "exit code 3: no disk"), (hanging, "not end within 100 ms")):
+    for child, words in ((failing, "exit code 3: no disk"), (hanging, "timed out after 100 ms")):
         child.ask("stop")
         child.becomes("stopped", words)
         expect(not has_directory(child), f"the directory of {child.name} is left")
@@ -102,7 +102,7 @@ def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster
     once = {"restart": "temporary"}
     blocker = pathlib.Path(cluster.data, "agent-n1/cleanups")
     blocker.touch()
-    start(cluster, "unrecorded", **once).becomes("failed", "its clean-up cannot be recorded")
+    start(cluster, "unrecorded", **once).becomes("failed", "cannot write clean-up record")
     blocker.unlink()
 
     doomed = start(cluster, "doomed", f"{NOTE}; kill -KILL $PPID", **once)
@@ -198,5 +198,5 @@ def a_clean_up_runs_without_its_working_directory_and_environment_file(cluster):
     normal.becomes("stopped")
     late.becomes("failed")
     expect_equal(normal.diary() + late.diary(), ["unwritable", "unwritable 1"], "what ran")
-    for words in (f"working directory '{release}'", f"file '{settings}' is skipped"):
+    for words in (f"working directory '{release}'", f"skipping environment file '{settings}'"):
         wait_until(words, lambda w=words: w in cluster.run("logs", "normal").stdout, 20)

@@ -52,7 +52,7 @@ def lose_and_restore(cluster, state, away):
     expect(accept in waits_for_data(cluster, "does not exist")["reason"], "the command is named")
     expect(not state.exists(), "an empty directory was made")
     state.mkdir()  # a mount point, without its disk
-    waits_for_data(cluster, "is not the one")
+    waits_for_data(cluster, "is not the directory")
     cluster.kill(f"agent-{db['node']}")
     away.rename(state)
     db = runs_again(cluster, db)
@@ -135,7 +135,7 @@ def a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
     brood(cluster, "stop", "db")
     data.rename(data.with_name("away"))
     brood(cluster, "start", "db", "--no-wait")
-    waits_for_data(cluster, "is not the one")
+    waits_for_data(cluster, "is not the directory")
     data.with_name("away").rename(data)
     runs_again(cluster, db)
 
@@ -159,7 +159,7 @@ def a_directory_is_not_taken_from_a_running_child(cluster):
         cluster.api("PUT", "/v1/children/other", {**spec, "user": "daemon"}, status=201)
         other = cluster.wait_state("other", "failed")
         expect_equal(other["failure"], "bad_directory", other["reason"])
-        expect("in use by a child of another user" in other["reason"], other["reason"])
+        expect("in use by a child that runs as another user" in other["reason"], other["reason"])
         expect_equal(state.owner(), "nobody", "the owner while it is in use")
         brood(cluster, "stop", "backup", "first", "same")
         brood(cluster, "restart", "other")

@@ -150,7 +150,7 @@ def a_start_through_a_runner_that_fails_says_why(cluster):
         ),
         (
             "hook",
-            "did not end within 50 ms",
+            "timed out after 50 ms",
             {**once, "hooks": {"before_start": [hook("sleep 1000", timeout_ms=50)]}},
         ),
         (
@@ -359,7 +359,7 @@ def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
         ready={"timeout_ms": int(700 * cluster.slow)},
         restart="temporary",
     )
-    forking("none", "true", restart="temporary").becomes("failed", "has left no daemon")
+    forking("none", "true", restart="temporary").becomes("failed", "without leaving a daemon")
     forking("bad", "echo no port >&2; exit 2", restart="temporary").becomes(
         "failed", "exit code 2: no port"
     )
@@ -380,7 +380,7 @@ def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
         10 * cluster.slow,
     )
     expect_equal(twice["restarts"], 0, "its restarts")
-    forged.becomes("failed", "pid_file names none of its processes")
+    forged.becomes("failed", "pid_file does not name a process")
 
 
 @scenario(servers=1, agents=1)

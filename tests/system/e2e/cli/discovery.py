@@ -327,10 +327,10 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         pathlib.Path(cluster.directory, name) for name in ("in", "out", "copy", "pid", "gate")
     )
     for text, sentence in (
-        ("a\n{{#group web}}", "line 2: this section never ends"),
+        ("a\n{{#group web}}", "line 2: the section is not closed"),
         ("{{#name a}}{{adress}}", "the fields are"),
-        ("{{name}}", "belongs into a section"),
-        ("{{#group a}}{{/name}}", "ends no section"),
+        ("{{name}}", "must be inside a section"),
+        ("{{#group a}}{{/name}}", "does not match an open section"),
     ):
         source.write_text(text)
         done = cluster.run("template", str(source))
@@ -397,7 +397,7 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         )
     wait_until(
         "the odd member is named",
-        lambda: "'odd-0' is left out" in writer.log_text(),
+        lambda: "'odd-0' is omitted" in writer.log_text(),
         10 * cluster.slow,
     )
     expect_equal(file.stat().st_mode & 0o777, 0o640, "the mode")
@@ -431,7 +431,7 @@ def a_template_is_checked_written_through_a_link_and_read_again_on_sighup(cluste
         return cluster.run("template", str(source), str(link), "--once", *options)
 
     done = once("good{{#group wbe}}{{/group}}", *check)
-    expect(done.returncode == 0 and "there is no group 'wbe'" in done.stderr, done.stderr)
+    expect(done.returncode == 0 and "group 'wbe' not found" in done.stderr, done.stderr)
     done = once("refused", *check, "--", "touch", str(runs))
     expect_equal((done.returncode, file.read_text(), runs.exists()), (1, "good", False), "refused")
     expect_equal(once("good", "--", "false").returncode, 1, "the command runs without a change")

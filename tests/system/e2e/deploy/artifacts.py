@@ -177,19 +177,19 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         (dict(wrong, url=origin.url + "/plain/nothing"), "HTTP status 404"),
         (dict(wrong, url="http://127.0.0.1:1/run"), "connect"),
         (origin.offer(b"just some text", unpack=True), "unpack: "),
-        (packed(("a/../../up", b"x")), "'a/../../up' leads out"),
-        (packed((f"{outside}/file", b"x")), "leads out"),
-        (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' leads out"),
-        (packed(("link", tarfile.SYMTYPE, str(outside))), "'./link' is a link that leads out"),
-        (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that leads out"),
+        (packed(("a/../../up", b"x")), "'a/../../up' points outside the target"),
+        (packed((f"{outside}/file", b"x")), "points outside the target"),
+        (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' points outside the target"),
+        (packed(("link", tarfile.SYMTYPE, str(outside))), "'./link' is a link that points outside"),
+        (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that points outside"),
         (
             packed(("here", tarfile.SYMTYPE, "."), ("up", tarfile.SYMTYPE, "here/..")),
-            "'./up' is a link that leads out",
+            "'./up' is a link that points outside",
         ),
         (packed(("link", tarfile.SYMTYPE, str(outside)), ("link/file", b"x")), "symlink"),
         (packed(("/".join(["n" * 200] * 11), b"x")), "is too long"),
-        (packed(("pipe", tarfile.FIFOTYPE, "")), "neither a file"),
-        (packed(("zeros", bytes(16 * MIB))), "unpacks to more than"),
+        (packed(("pipe", tarfile.FIFOTYPE, "")), "not a regular file"),
+        (packed(("zeros", bytes(16 * MIB))), "unpacked size exceeds"),
     ):
         child = cluster.put(spec_of(artifact), status=409)["child"]
         expect(
