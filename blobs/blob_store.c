@@ -16,22 +16,22 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ORPHAN_MS (2 * LIMIT_FETCH_MS) /* no push is under way for so long */
+#define ORPHAN_MS (2 * LIMIT_FETCH_MS) /* longer than any push can take */
 #define SCRUB_MS (UINT64_C(24) * 3600 * 1000)
 #define SCRUB_AGAIN_MS 60000 /* after a check that failed */
 #define CALLER_TRANSFERS (LIMIT_BLOB_TRANSFERS / 4)
-/* The log is busy from so many commands in a window on. A rollout alone makes fewer. */
+/* The log counts as busy at this many commands per window. A rollout alone produces fewer. */
 #define BUSY_COMMANDS 10
 #define BUSY_WINDOW_MS 250
 
-/* Changed only under the claim of its sum. */
+/* Modified only by the thread that has claimed the blob's checksum. */
 struct file {
     uint64_t size;
-    /* The newest revision at which a push came to rely on it, or the state had the blob; 0: none
-     * is known. And when it was last requested. */
+    /* `asked_index` is the latest revision at which a push relied on the file or the state
+     * contained the blob (0: unknown). `requested_ms` is when it was last requested. */
     uint64_t asked_index, requested_ms;
     uint64_t scrub_ms;   /* when to check it next */
-    atomic_bool damaged; /* at its last check. It stays until a good copy replaces it */
+    atomic_bool damaged; /* at the last check; the file is kept until a good copy replaces it */
 };
 
 struct blob_store {
@@ -41,7 +41,7 @@ struct blob_store {
     struct job_pool *pool; /* not libuv's pool, in which Raft writes; the transfers bound it */
     atomic_bool closed;
 
-    GMutex mutex; /* of the rest; never held across I/O */
+    GMutex mutex; /* protects the members below; never held across I/O */
     GCond unclaimed;
     GHashTable *files;  /* sum → struct file */
     GHashTable *claims; /* sums whose file a thread is working on */
@@ -215,7 +215,7 @@ void blob_store_release(struct blob_store *store, uint64_t size)
 char *blob_store_temp_path(const struct blob_store *store)
 {
     g_autofree char *name = g_uuid_string_random();
-    mkdir(store->folder, 0700); /* if it is missing after that, opening the file says so */
+    mkdir(store->folder, 0700); /* a failure is reported when the file is opened */
     return g_strconcat(store->folder, "/", name, ".part", NULL);
 }
 
@@ -309,7 +309,8 @@ bool blob_store_fetch(struct blob_store *store, const struct blob_copy *copy, st
 
 /* ------------------------------------------------------------------ sweeping */
 
-/* Deletes nothing: the disk's error may pass, and this may be the only copy. */
+/* Verifies the checksum. Never deletes the file, because a disk error may be transient and this may
+ * be the only copy. */
 static void scrub(struct blob_store *store, const char *sum, struct file *file)
 {
     g_autofree char *path = blob_store_path(store, sum);

@@ -1,6 +1,6 @@
-/* blob_store.h — the files of blobs on one server, each under its sum, in DATA_DIR/blobs. A file
- * gets that name only when it is whole and synced. Any thread; what blocks says so, and belongs in
- * blob_store_run. */
+/* blob_store.h — the blob files of one server, stored by checksum in DATA_DIR/blobs. A file gets
+ * its name only when it is complete and synced. Thread-safe. Functions that block are marked, and
+ * must be called through blob_store_run. */
 #ifndef BROOD_BLOBS_BLOB_STORE_H
 #define BROOD_BLOBS_BLOB_STORE_H
 
@@ -18,7 +18,7 @@ struct blob_store;
 /* Removes what interrupted transfers have left. Blocks. */
 struct blob_store *blob_store_open(const struct blob_store_options *options,
                                    struct controlplane *plane);
-/* Cancels copies, and waits for all tasks. Later ones run in the thread that gives them. */
+/* Cancels copies and waits for all tasks. Later tasks run in the thread that submits them. */
 void blob_store_close(struct blob_store *store);
 void blob_store_free(struct blob_store *store);
 
@@ -27,8 +27,9 @@ void blob_store_run(struct blob_store *store, void (*task)(void *data), void *da
 
 /* Each kind has LIMIT_BLOB_TRANSFERS of its own, because a copy here needs a send elsewhere. */
 enum blob_transfer { BLOB_RECEIVE, BLOB_SEND, BLOB_COPY, BLOB_TRANSFERS };
-/* False with FAULT_THROTTLED; otherwise blob_store_end_transfer must follow, until which `caller`
- * is borrowed. One caller gets a quarter of the receives and of the sends, whose pace it sets. */
+/* Returns false with FAULT_THROTTLED. On success, call blob_store_end_transfer later; `caller` is
+ * borrowed until then. One caller may use at most a quarter of the receives and of the sends,
+ * because it controls their speed. */
 bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind,
                                const char *caller, struct fault *fault);
 void blob_store_end_transfer(struct blob_store *store, enum blob_transfer kind, const char *caller);
@@ -39,19 +40,21 @@ bool blob_store_has_transfers(struct blob_store *store, enum blob_transfer kind)
  * transfer pauses before each piece, which keeps it below 16 MiB/s. */
 #define BLOB_PIECE_BYTES ((size_t)128 * 1024)
 #define BLOB_PAUSE_US 8000
-/* Judges by the commands that were applied between its calls. Takes the state's read lock. */
+/* Decides from the number of commands applied between calls. Takes the state's read lock. */
 bool blob_store_should_throttle(struct blob_store *store);
 
-/* Sets room aside for a blob that is about to arrive, until blob_store_release. False with
+/* Reserves space for a blob that is about to arrive, until blob_store_release. False with
  * FAULT_LIMIT if a new blob would exceed the limit, or any would use the log's reserve. */
 bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size,
                         struct fault *fault);
 void blob_store_release(struct blob_store *store, uint64_t size);
 
-/* The path of a blob's file; a new name for a file that is to become one (blocks). For g_free. */
+/* Return the path of a blob's file, and a new temporary path (this one blocks). Free with
+ * g_free. */
 char *blob_store_path(const struct blob_store *store, const char *sum);
 char *blob_store_temp_path(const struct blob_store *store);
-/* Makes the synced file at `temp_path`, which has this sum and size, the blob's. Blocks. */
+/* Renames the synced file at `temp_path`, which has this sum and size, to the blob's path.
+ * Blocks. */
 bool blob_store_commit(struct blob_store *store, const char *temp_path, const char *sum,
                        uint64_t size, GError **error);
 
@@ -65,10 +68,10 @@ struct blob_copy {
  * Blocks. */
 bool blob_store_fetch(struct blob_store *store, const struct blob_copy *copy, struct fault *fault);
 
-/* Deletes the files of blobs that the state no longer has, or never came to have; and checks one
- * file against its sum if that is due. Only while the state is current. Blocks. */
+/* Deletes the files of blobs that are not in the state, and verifies the checksum of one file if
+ * that is due. Call it only while the state is current. Blocks. */
 void blob_store_sweep(struct blob_store *store);
-/* As of the last sweep: whether it has a good file; whether it has one that failed its check. */
+/* Whether the blob has a good file, or a file that failed its check, as of the last sweep. */
 bool blob_store_has(struct blob_store *store, const char *sum);
 bool blob_store_is_damaged(struct blob_store *store, const char *sum);
 

@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 
 #define ROUND_MS 1000
-#define CONTACT_MS 1000 /* the state of a follower that has heard nothing for longer may be old */
+#define CONTACT_MS 1000 /* after this long without contact, a follower's state may be stale */
 #define RETRY_MS 10000
 
 struct blob_upkeep {
@@ -25,7 +25,7 @@ static void on_removed(struct operation *operation)
     g_free(operation);
 }
 
-/* The state refuses if the blob has been pushed again, or named, meanwhile. */
+/* The removal is rejected if the blob has meanwhile been pushed again or referenced. */
 static void propose_removal(struct blob_upkeep *upkeep, const Brood__Blob *blob)
 {
     Brood__Condition unchanged = BROOD__CONDITION__INIT;
@@ -62,9 +62,9 @@ static bool copy(struct blob_upkeep *upkeep, const Brood__Blob *blob, uint64_t l
     return false;
 }
 
-/* Notes since when the blob has been neither named nor pushed, and returns whether that is long
- * enough. Each server counts by its own clock, from its start. `before` is the last round's table.
- */
+/* Records since when the blob has been neither referenced nor pushed, and returns whether the grace
+ * period has passed. Each server measures that with its own clock, from its start. `before` is the
+ * previous round's table. */
 static bool has_expired(struct blob_upkeep *upkeep, GHashTable *before, const Brood__Blob *blob)
 {
     if (blob->used) return false;

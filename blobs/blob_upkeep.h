@@ -1,6 +1,6 @@
 /* blob_upkeep.h — a thread that keeps this server's files in line with the state's blobs: it copies
  * those that are missing, as on a server that was away or is new, and deletes the others. On the
- * leader it also removes the blobs that nothing names. */
+ * leader it also removes the blobs that nothing references. */
 #ifndef BROOD_BLOBS_BLOB_UPKEEP_H
 #define BROOD_BLOBS_BLOB_UPKEEP_H
 

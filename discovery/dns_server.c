@@ -184,7 +184,7 @@ static void on_datagram(uv_udp_t *udp, ssize_t size, const uv_buf_t *buffer,
                         const struct sockaddr *from, unsigned flags)
 {
     struct origin origin = {.connection = NULL};
-    (void)flags; /* one that was cut is too large by its size */
+    (void)flags; /* a truncated datagram is rejected by its size */
     if (size <= 0) return;
     memcpy(&origin.address, from,
            from->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof origin.address);
@@ -244,7 +244,7 @@ static void on_connection(uv_stream_t *listener, int status)
 
 /* ---------------------------------------------------------------- the whole */
 
-/* Returns why not, or NULL. */
+/* Returns an error message, or NULL on success. */
 static const char *start_listening(struct dns_server *server, const char *listen)
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];

@@ -7,17 +7,18 @@
 #include "model/spec/spec.h"
 #include <inttypes.h>
 
-/* A server that hangs is indistinguishable from one without changes until both have passed. */
+/* A hung server is detected only after both of these times have passed. */
 #define WAIT_MS 4000
 #define RESPONSE_TIMEOUT_MS 2000
 #define PAUSE_MS 50 /* between two queries: a burst of changes costs one response */
 #define DENIED_PAUSE_MS 5000
-/* First queries to a server at once. Each may need a handshake; hundreds of those would all run out
- * of time together, again and again. */
+/* The limit on concurrent first queries. Each may need a TLS handshake, and hundreds of handshakes
+ * would repeatedly time out together. */
 #define CONNECTING_MAX 8
 #define LOG_INTERVAL_MS 10000
-/* Against a flood of look-ups of names that do not exist. They can displace only this many watches
- * of names that do; and each watch stays for a while, which bounds the load on the servers. */
+/* Protection against a flood of look-ups of names that do not exist. These can displace only this
+ * many watches of existing names. Each watch also has a minimum lifetime, which limits the load on
+ * the servers. */
 #define UNPROVEN_SHARE (LIMIT_WATCHES / 8)
 #define TENURE_MS 1000
 #define NAME_PATH "/v1/names/%s/members"
@@ -31,13 +32,13 @@ struct watch {
     char *path;
     uv_timer_t timer; /* until the next query */
     uint64_t opened_ms, used_ms;
-    bool proven; /* it has led to something that exists */
+    bool proven; /* the name or group has been found to exist */
     bool failing;
     uint64_t failing_since_ms;
     enum { TURN_NONE, TURN_WAITS, TURN_HELD } turn; /* to connect */
     struct members members;
     GPtrArray *ready; /* owns what `members` shows */
-    uint64_t index;   /* to wait for a change after; 0: do not wait */
+    uint64_t index;   /* the next query waits for a change after this; 0: no wait */
 
     struct client_call *call;
     char *server;        /* that is being queried */
@@ -291,7 +292,7 @@ static void on_response(struct call_response *response, void *data)
 
 /* ---------------------------------------------------------------- queries */
 
-/* What cannot be fetched again now is not dropped. */
+/* Members that could not be fetched again now are not evicted. */
 static bool is_replaceable(const struct watch *watch)
 {
     if (uv_now(watch->view->options.loop) - watch->opened_ms < TENURE_MS) return false;
@@ -340,7 +341,7 @@ static void send_query(uv_timer_t *timer)
     watch->call = call_send(view->options.client, &request);
 }
 
-/* The watch that gives way to a new one, or NULL. */
+/* Returns the watch to evict for a new one, or NULL. */
 static const struct watch *least_needed(const struct view *view)
 {
     const struct watch *oldest_proven = NULL, *oldest_unproven = NULL;

@@ -15,7 +15,7 @@ struct view_options {
     struct client *client;
     struct endpoints *endpoints; /* the cluster's other servers are added */
     uint64_t idle_ms;            /* a watch that is unused for this long is dropped; 0: never */
-    uint64_t max_stale_ms; /* what no server confirms for so long is unknown again; 0: never */
+    uint64_t max_stale_ms;       /* unconfirmed members become unknown after this; 0: never */
     /* Called from the loop after each response about members, even if they have not changed. */
     void (*updated)(void *data);
     void *data;

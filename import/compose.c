@@ -1,5 +1,6 @@
-/* compose.c — what each key of a compose service becomes: a program on the node, or with --docker
- * a `docker run`. The keys are taken out of the service; those that remain are the losses. */
+/* compose.c — converts a compose service to a program on the node, or with --docker to a `docker
+ * run`. Each key is removed from the service when it is read; the remaining keys are reported as
+ * losses. */
 #include "import/compose.h"
 
 static const struct loss_rule rules[] = {
@@ -20,7 +21,7 @@ static const struct loss_rule rules[] = {
     LOSS_RULE_UNKNOWN,
 };
 
-/* Keys whose values `docker run` takes as they are. */
+/* Keys whose values are passed unchanged to `docker run`. */
 static const char *const docker_options[][2] = {
     {"user", "user"},
     {"working_dir", "workdir"},
@@ -48,7 +49,7 @@ static const char *const docker_options[][2] = {
     {"ulimits", "ulimit"},
 };
 
-/* What `deploy` has under another name. */
+/* Keys under `deploy`, and their equivalents at the service level. */
 static const char *const aliases[][2] = {{"deploy.replicas", "scale"},
                                          {"deploy.resources.limits.cpus", "cpus"},
                                          {"deploy.resources.limits.memory", "mem_limit"},
@@ -206,7 +207,7 @@ static void convert_program(struct service *service)
 
 static const char container[] = "brood-${BROOD_NAME}";
 
-/* A relative path starts at the compose file. */
+/* A relative path is resolved against the directory of the compose file. */
 static const char *resolve_volume(struct service *service, const char *volume)
 {
     const char **parts = text_match(service->import, volume, "^([^/:][^:]*)(:.*)");
@@ -264,7 +265,7 @@ static void convert_container(struct service *service, const cJSON *env)
           *entrypoint = take_words(service, "entrypoint");
     for (size_t i = 0; i < G_N_ELEMENTS(docker_options); i++)
         add_option(service, words, docker_options[i][0], docker_options[i][1]);
-    /* By name, which keeps the values out of the process list. */
+    /* Pass only the names, which keeps the values out of the process list. */
     for (const cJSON *item = env->child; item != NULL; item = item->next)
         list_append(words, text_format(import, "--env=%s", item->string));
     if (entrypoint != NULL) {

@@ -8,8 +8,8 @@ struct compose {
     struct import *import;
     const char *directory;
     cJSON *variables; /* of the shell and .env */
-    cJSON *unset;     /* the names of those that were used without a value */
-    /* With `extends` and the override file merged in. Every scalar is a text or null; environment
+    cJSON *unset;     /* names of variables that were used but not set */
+    /* With `extends` and the override file merged in. Every scalar is a string or null; environment
      * and depends_on are maps; env_file is a list of {"path", "required"}. */
     cJSON *services;
 };

@@ -7,7 +7,7 @@
 
 /* ----------------------------------------------------------------- scalars */
 
-/* As Go prints it: the fewest digits that read back, with an exponent from a million on. */
+/* Formats as Go does: the fewest digits that round-trip, with an exponent from one million up. */
 static char *format_float(double value)
 {
     char text[G_ASCII_DTOSTR_BUF_SIZE], format[16];
@@ -61,8 +61,8 @@ static const char *resolve_time(struct import *import, const char *text)
                        zone ?: "UTC");
 }
 
-/* An unquoted value has a type before it is a text again: 0640 becomes 416, and 1.10 becomes 1.1.
- */
+/* An unquoted value is parsed by type and then converted back to a string: 0640 becomes 416, and
+ * 1.10 becomes 1.1. */
 static cJSON *resolve_plain(const char *text, void *import)
 {
     static const char *const words[][2] = {{"True TRUE", "true"},
@@ -83,7 +83,7 @@ static cJSON *resolve_plain(const char *text, void *import)
 static const char *interpolate(struct compose *compose, const char *text, const cJSON *more,
                                int depth);
 
-/* `inside` is what stands in ${…}. */
+/* `inside` is the text between the braces of ${…}. */
 static const char *substitute(struct compose *compose, const char *inside, const cJSON *more,
                               int depth)
 {
@@ -102,7 +102,7 @@ static const char *substitute(struct compose *compose, const char *inside, const
     return value ?: "";
 }
 
-/* `more` has variables that count where the project's have none. */
+/* `more` holds fallback values for variables that the project does not set. */
 static const char *interpolate(struct compose *compose, const char *text, const cJSON *more,
                                int depth)
 {
@@ -139,7 +139,7 @@ static void interpolate_tree(struct compose *compose, cJSON *tree)
         interpolate_tree(compose, item);
 }
 
-/* `at` is the opening quote. Returns the place behind the closing one, or NULL. */
+/* `at` points to the opening quote. Returns the position after the closing quote, or NULL. */
 static const char *read_quoted(const char *at, GString *value)
 {
     static const char letters[] = "abfnrtv\\$", meanings[] = "\a\b\f\n\r\t\v\\$";
@@ -227,7 +227,7 @@ static void normalise(struct import *import, cJSON *service, const char *directo
     json_put(service, "env_file", files);
 }
 
-/* Unless it is set: the file's `name`, or else that of its directory. */
+/* Defaults COMPOSE_PROJECT_NAME to the file's `name`, or else to the name of its directory. */
 static void set_project_name(struct compose *compose, const char *name)
 {
     static const char variable[] = "COMPOSE_PROJECT_NAME";
@@ -276,7 +276,7 @@ static void merge(cJSON *base, const cJSON *over)
     }
 }
 
-/* A copy of a service, over that which it extends. */
+/* Returns a copy of a service, merged over the service that it extends. */
 static cJSON *extend(struct compose *compose, const char *path, const cJSON *services,
                      const char *name, int depth)
 {

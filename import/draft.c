@@ -12,7 +12,7 @@ const char *import_name(struct import *import, const char *original)
     g_strcanon(name, NAME_LETTERS ".-", '-');
     name += strspn(name, "._-");
     size_t size = MIN(strlen(name), LIMIT_NAME_SIZE);
-    /* Only their numbers tell the instances of a service apart. */
+    /* When truncating, keep the trailing number, which distinguishes the instances of a service. */
     const char **number = name[size] != '\0' ? text_match(import, name, "\\W?\\d{1,9}$") : NULL;
     if (number != NULL) memcpy(name + size - strlen(number[0]), number[0], strlen(number[0]));
     while (size > 0 && !g_ascii_isalnum(name[size - 1]))

@@ -1,4 +1,4 @@
-/* finish.c — what is done to all children alike, once they are read. */
+/* finish.c — applies options to all imported children, validates them, and orders them. */
 #include "import/reader.h"
 #include "model/json/json.h"
 #include "model/manifest/manifest.h"
@@ -22,7 +22,7 @@ static void convert_options(struct draft *child, const cJSON *environment)
     draft_set(child, "placement.require", constraints, "--require");
 }
 
-/* Why the child is taken to keep data on its node, or NULL. */
+/* Returns the reason to assume that the child keeps data on its node, or NULL. */
 static const char *find_data(const cJSON *spec)
 {
     const cJSON *item = NULL;
@@ -50,7 +50,8 @@ static bool is_temporary_daemon(const struct draft *child)
     return !child->is_job && text_among(json_string(child->spec, "restart"), "temporary");
 }
 
-/* To its source, "no restart" speaks of a crash alone. */
+/* At the source, "no restart" applies only to a crash; in brood it also applies to reboots and
+ * drains. */
 static void judge_restart(struct draft *child)
 {
     if (!is_temporary_daemon(child)) return;
@@ -63,7 +64,7 @@ static void judge_restart(struct draft *child)
                "expiry, and a rollout waits for it to complete; for a daemon, use --permanent");
 }
 
-/* By way of its text, because an escape can put any byte into a string. */
+/* Validates the serialised spec, because an escape can put any byte into a string. */
 static bool is_accepted(const struct draft *child, struct fault *fault)
 {
     cJSON *tree = map_new(child->import);
@@ -76,7 +77,7 @@ static bool is_accepted(const struct draft *child, struct fault *fault)
     return true;
 }
 
-/* A value beyond brood's bounds is dropped where the child can run without it. */
+/* A value outside brood's limits is dropped if the child can run without it. */
 static void validate(struct draft *child)
 {
     static const char optional[] =

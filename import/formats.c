@@ -2,7 +2,7 @@
 #include "import/service_directory.h"
 #include "import/unit.h"
 
-/* The first row that fits counts: by the file's name, and failing that by its content. */
+/* The first matching row wins. File names are tried first, and then the content. */
 static const struct format {
     const char *name;
     reader_function *read;
@@ -51,7 +51,7 @@ static const char *format_of_file(const char *path, const char *text)
     return NULL;
 }
 
-/* NULL: it is not the directory of one service. */
+/* Returns NULL if `path` is not the directory of a single service. */
 static const char *format_of_directory(struct import *import, const char *path)
 {
     static const char *const of_s6[] = {
@@ -91,7 +91,8 @@ static void read_file(struct import *import, const char *path)
     read_as(import, path, format_of_file(path, text), text);
 }
 
-/* Of a file among others in a directory. A unit under a second name is no second service. */
+/* The format of a file found in a directory. Returns NULL for an alias of a unit, which is not a
+ * separate service. */
 static const char *format_of_entry(struct import *import, const char *path)
 {
     if (text_matches(path, "\\.(conf|ini)$")) {
@@ -107,8 +108,8 @@ static const char *format_of_entry(struct import *import, const char *path)
     return alias ? NULL : format_of_file(path, NULL);
 }
 
-/* `enabled` has the names that their supervisor starts; NULL: all. A template stands for its
- * enabled instances. */
+/* `enabled` lists the names that the supervisor starts; NULL means all. For a template, its enabled
+ * instances are read. */
 static void read_entry(struct import *import, const char *path, const char *format,
                        const cJSON *enabled)
 {
@@ -138,7 +139,8 @@ static bool starts_neighbour(struct import *import, const char *trigger)
                              file_exists(import, "/", unit_file_or_template(import, path)));
 }
 
-/* Whether an entry that has no reader means something to the supervisor of its neighbours. */
+/* Whether a directory entry that no reader handles matters to the source supervisor, and so must be
+ * reported. */
 static bool is_unread(struct import *import, const char *path, bool among_services,
                       const cJSON *enabled_units)
 {
@@ -185,7 +187,7 @@ static void read_directory(struct import *import, const char *directory)
                         "not imported; check whether a service needs it");
 }
 
-/* A timer or path unit stands for the service that it starts. */
+/* Returns the path of the service that a timer or path unit starts. */
 static const char *service_of_trigger(struct import *import, const char *path)
 {
     import->path = path;

@@ -1,5 +1,5 @@
 /* import.h — turns the files of other supervisors into manifests, and names what is lost.
- * Pure: all it knows of the machine comes through `struct import_machine`. One thread. */
+ * Pure: it accesses the machine only through `struct import_machine`. One thread. */
 #ifndef BROOD_IMPORT_IMPORT_H
 #define BROOD_IMPORT_IMPORT_H
 
@@ -7,7 +7,7 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* People write these files by hand; a long unit has 6 KiB. */
+/* These files are written by hand; a long unit file is about 6 KiB. */
 #define IMPORT_FILE_BYTES (256u * 1024)
 
 enum file_kind { FILE_MISSING, FILE_PRESENT, FILE_DIRECTORY };
@@ -16,13 +16,13 @@ enum file_kind { FILE_MISSING, FILE_PRESENT, FILE_DIRECTORY };
  * function returns belongs to its caller. */
 struct import_machine {
     enum file_kind (*kind)(const char *path);
-    /* May stop once it has more than IMPORT_FILE_BYTES. NULL, with `error`: it cannot be read. */
+    /* May stop reading beyond IMPORT_FILE_BYTES. Returns NULL and sets `error` on failure. */
     GString *(*read)(const char *path, GError **error);
     /* The paths that match a shell pattern, sorted. A relative pattern starts at `directory`. */
     char **(*find)(const char *directory, const char *pattern);
     /* Where a symbolic link points, or NULL. */
     char *(*link)(const char *path);
-    /* What a JavaScript file exports, as JSON. Itself NULL unless the user allows running it. */
+    /* Returns a JavaScript file's exports as JSON. This member is NULL without --evaluate. */
     GString *(*evaluate)(const char *path, GError **error);
     const char *directory, *host;
     char **environment;
@@ -40,8 +40,8 @@ struct import_options {
 enum loss_kind {
     LOSS_REFUSED,    /* the service is not in the manifest */
     LOSS_LOST,       /* it may not start, or behaves differently */
-    LOSS_UNCONFINED, /* it runs, with more rights than it had */
-    LOSS_NOTE,       /* nothing that the file asks for is missing */
+    LOSS_UNCONFINED, /* it runs with more privileges than before */
+    LOSS_NOTE,       /* informational; no requested behaviour is lost */
     LOSS_NONE,
 };
 
@@ -54,17 +54,18 @@ struct draft {
     cJSON *spec;
     cJSON *reasons;  /* a field, such as "limits.pids" → why it has its value */
     cJSON *after;    /* the original names of services that start first */
-    cJSON *before;   /* and of those that start after it */
+    cJSON *before;   /* the original names of services that start later */
     double priority; /* lowest first in the manifest */
     bool is_job, left_out;
-    bool is_omitted; /* left out on purpose, so nothing in it is refused */
+    bool is_omitted; /* left out on purpose, so it is not reported as refused */
 };
 
-/* Set the first two members and call import_begin. It owns all that its functions return. */
+/* Set the first two members and call import_begin. The import owns everything that its functions
+ * return. */
 struct import {
     const struct import_machine *machine;
     const struct import_options *options;
-    const char *error;   /* the first input that was unreadable or invalid; then use nothing else */
+    const char *error;   /* the first input error; if it is set, the results are invalid */
     GPtrArray *children; /* struct draft */
     /* Private: */
     GPtrArray *losses, *memory, *trees;
@@ -72,7 +73,7 @@ struct import {
     cJSON *triggers, *enabled; /* caches of unit_triggers.c */
     size_t bytes;
     const char *format, *path; /* being read */
-    bool is_disabled;          /* its supervisor does not start what is being read */
+    bool is_disabled;          /* the service being read is disabled at the source */
 };
 void import_begin(struct import *import);
 void import_end(struct import *import);
@@ -81,7 +82,7 @@ void import_end(struct import *import);
 void import_path(struct import *import, const char *path);
 /* Reads the unit that `shown`, the output of `systemctl show --all UNIT`, describes. */
 void import_running(struct import *import, const char *shown);
-/* After the last input: leaves in `children` those that a server accepts, in starting order. */
+/* Call after the last input. Leaves the valid children in `children`, in start order. */
 void import_finish(struct import *import);
 
 /* The results, after import_finish. */

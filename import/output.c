@@ -16,7 +16,7 @@ static bool is_printable(gunichar c)
     return g_unichar_isprint(c) && c != 0x2028 && c != 0x2029;
 }
 
-/* One line that cannot leave a comment or steer a terminal. */
+/* Returns a single line that cannot break out of a YAML comment or control a terminal. */
 static const char *printable(struct import *import, const char *text)
 {
     g_autofree char *valid = g_utf8_make_valid(text, -1);
@@ -65,7 +65,7 @@ static void write_flow(GString *yaml, const cJSON *value)
     }
 }
 
-/* `prefix` is the way to `map` in the child's reasons. */
+/* `prefix` is the path of `map`, as used in the keys of the child's reasons. */
 static void write_fields(GString *yaml, const struct draft *child, const cJSON *map,
                          const char *prefix, int indent)
 {

@@ -40,7 +40,7 @@ static const char *const interpreters[][2] = {
     {".rb", "ruby"}, {".php", "php"},  {".pl", "perl"},  {".ts", "bun"},  {".tsx", "bun"},
 };
 
-/* Whatever is not a text becomes its JSON. */
+/* A value that is not a string is serialised as JSON. */
 static const char *as_text(struct import *import, const cJSON *value)
 {
     if (value == NULL || cJSON_IsString(value)) return cJSON_GetStringValue(value);
@@ -59,7 +59,7 @@ static double get_ms(struct import *import, const cJSON *app, const char *key)
     return ms;
 }
 
-/* Quotes around a word are removed; those of --key="a b" group, but stay. */
+/* Quotes around a word are removed. Quotes in --key="a b" group the value and are kept. */
 static cJSON *get_words(struct import *import, const cJSON *app, const char *key)
 {
     static const char pattern[] =
@@ -322,7 +322,7 @@ static cJSON *parse(struct import *import, const char *text)
     struct fault fault = {.code = FAULT_NONE};
     cJSON *file = tree_keep(import, json_parse(text, strlen(text), &fault));
     if (file != NULL) return file;
-    /* pm2 takes even a .json file for JavaScript, so it may have comments and expressions. */
+    /* pm2 evaluates even a .json file as JavaScript, so it may have comments and expressions. */
     bool like_json = text_matches(text, "^\\s*[[{]");
     if (!like_json && !text_matches(import->path, "\\.([cm]?js|json)$") &&
         !text_matches(text, "module\\.exports|export default")) {

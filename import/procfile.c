@@ -34,7 +34,8 @@ static bool read_honcho_variable(struct import *import, cJSON *env, const char *
 }
 
 /* foreman replaces $NAME in the text before the shell sees it. This does so only where the shell
- * would come to another result: in single quotes, in a longer name, or if the value has syntax. */
+ * would give a different result: in single quotes, in a longer name, or if the value contains shell
+ * syntax. */
 static const char *replace_as_foreman(struct draft *child, const char *text, const cJSON *env)
 {
     GString *result = g_string_new(NULL);
@@ -64,7 +65,8 @@ static bool is_foreman(const struct import *import)
     return strcmp(import->format, "honcho") != 0;
 }
 
-/* By "all=1,web=2". foreman runs no type that a formation leaves out; honcho one of each. */
+/* Reads a formation such as "all=1,web=2". For a type that is not listed, foreman runs no instance
+ * and honcho runs one. */
 static double count_of(struct import *import, const char *formation, const char *type)
 {
     double count = formation != NULL && is_foreman(import) ? 0 : 1;

@@ -292,7 +292,8 @@ cJSON *file_find(struct import *import, const char *directory, const char *patte
     return list_from_vector(import, import->machine->find(directory, pattern), false);
 }
 
-/* An author's name in Latin-1 is common in comments, and harms nobody there. */
+/* Invalid UTF-8 is allowed in comments, where an author's name in Latin-1 is common and
+ * harmless. */
 static const char *decode(struct import *import, const char *bytes)
 {
     cJSON *lines = text_lines(import, g_str_has_prefix(bytes, "\xef\xbb\xbf") ? bytes + 3 : bytes);

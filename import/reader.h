@@ -25,12 +25,14 @@ const char *crontab_format_of(const char *path);
 
 /* ---------------------------------------------------------------- reader.c */
 
-/* Sets `import->error`, unless it is set. Readers go on with harmless values, but end their loops.
- */
+/* Sets `import->error` unless it is already set. Readers continue with harmless values, but leave
+ * their loops. */
 void import_fail(struct import *import, const char *format, ...) G_GNUC_PRINTF(2, 3);
-/* Counts work. Variables, instances and includes multiply an input; too much fails the import. */
+/* Accounts for memory use. Variables, instances and includes can multiply an input, so the import
+ * fails beyond a limit. */
 void import_charge(struct import *import, size_t bytes);
-/* Fails the import, and is false, if a list or map is too long: maps are searched linearly. */
+/* Fails the import and returns false if a list or map is too long, because maps are searched
+ * linearly. */
 bool import_allows(struct import *import, size_t items);
 void *import_allocate(struct import *import, size_t size); /* zeroed */
 
@@ -42,11 +44,12 @@ cJSON *text_lines(struct import *import, const char *text);
 /* The groups of a regular expression's first match ("" for an unused one; 10 at most), or NULL. */
 const char **text_match(struct import *import, const char *text, const char *pattern);
 bool text_matches(const char *text, const char *pattern);
-/* Is it one of `words`, which blanks separate? A word that ends in * is a prefix. NULL is none. */
+/* Whether `text` is one of the space-separated `words`. A word that ends in * matches as a prefix.
+ * NULL matches nothing. */
 bool text_among(const char *text, const char *words);
-/* NAN unless all of it is a whole number. */
+/* Returns NAN unless the whole text is an integer. */
 double text_integer(const char *text, unsigned base);
-/* Units and their worth. The last row has no names, and the worth of a bare number. */
+/* Unit names and their multipliers. The last row has no names and applies to a bare number. */
 struct scale {
     const char *names;
     double value;
@@ -70,17 +73,18 @@ cJSON *map_new(struct import *import);
 void map_set(cJSON *map, const char *key, const char *text);
 void map_extend(cJSON *map, const cJSON *more);
 
-/* `path` as seen from `directory`: absolute, without "." and "..". */
+/* Resolves `path` against `directory`. The result is absolute, without "." and "..". */
 const char *path_from(struct import *import, const char *directory, const char *path);
 const char *path_directory(struct import *import, const char *path);
 const char *path_name(const char *path);
 bool file_exists(struct import *import, const char *directory, const char *path);
 cJSON *file_find(struct import *import, const char *directory, const char *pattern);
-/* A text file, in UTF-8 with \n. If it is not one, the import fails and the text is empty. */
+/* Reads a text file as UTF-8 with \n line endings. On failure, fails the import and returns "". */
 const char *file_text(struct import *import, const char *path);
 /* The same, but NULL if the file does not exist. */
 const char *file_optional(struct import *import, const char *directory, const char *path);
-/* From /etc/passwd in the tree at `root`; `user` is a name or a number. NULL: it is not there. */
+/* Looks up a home directory in /etc/passwd below `root`. `user` is a name or a uid. Returns NULL if
+ * the user is not found. */
 const char *user_home(struct import *import, const char *root, const char *user);
 /* The importer's environment with the values of --env: what the other supervisor would inherit. */
 cJSON *import_environment(struct import *import);
@@ -91,10 +95,10 @@ struct import_loss {
     enum loss_kind kind;
     const struct draft *child;
     const char *key, *text;
-    bool leaves_out; /* it is why the child is not in the manifest */
+    bool leaves_out; /* this loss is the reason why the child is not in the manifest */
 };
 
-/* The nearest name that brood allows. */
+/* Converts a name to the closest valid child name. */
 const char *import_name(struct import *import, const char *name);
 struct draft *draft_new(struct import *import, const char *name);
 /* Sets a field, such as "limits.pids", to a copy of the value. NULL, NAN, INFINITY and an empty
@@ -104,21 +108,21 @@ void draft_set_text(struct draft *child, const char *field, const char *text, co
 void draft_set_number(struct draft *child, const char *field, double number, const char *why);
 void draft_set_true(struct draft *child, const char *field, const char *why);
 void draft_set_stop_signal(struct draft *child, double signal, const char *why);
-/* Takes back what has been reported for `key`, because a later conversion has made it untrue. */
+/* Removes the losses reported for `key`, when a later conversion has made them untrue. */
 void draft_withdraw_loss(struct draft *child, const char *key);
-/* The same delay before every restart, whatever the exit and however long the run. */
+/* Sets a constant restart delay, regardless of the exit status and the run time. */
 void draft_set_delay(struct draft *child, double delay_ms, const char *why);
-/* Give up after `retries` restarts in a row, each after a run shorter than `early_ms`. NAN for that
- * keeps brood's default. */
+/* Give up after `retries` restarts in a row, each after a run shorter than `early_ms`. If
+ * `early_ms` is NAN, brood's default applies. */
 void draft_set_retries(struct draft *child, double retries, double early_ms, const char *why);
 /* `name` as in "nofile"; INFINITY is no limit. */
 void draft_set_rlimit(struct draft *child, const char *name, double soft, double hard,
                       const char *why);
-/* From a list of all codes that are a success at the source. */
+/* `codes` lists all exit codes that the source treats as success. */
 void draft_set_exit_codes(struct draft *child, const cJSON *codes, const char *key);
 
-/* `key` is the source's word for what is lost. The text says what differs, then what to do. It
- * never holds the value of a variable. */
+/* Reports a loss. `key` is the source's name for the setting. The text says what differs and then
+ * what to do. It must never contain the value of a variable. */
 void draft_lose(struct draft *child, enum loss_kind kind, const char *key, const char *format, ...)
     G_GNUC_PRINTF(4, 5);
 /* Reports a part of the input that belongs to no child, under the name of the file being read. */
@@ -132,12 +136,12 @@ void draft_note_once(struct draft *child, const char *key);
 /* For a service that is a job only because its supervisor does not restart it. */
 void draft_note_taken_for_job(struct draft *child, const char *key);
 void draft_note_inherited(struct draft *child);
-/* Whether to write a default of the source that brood does not share; if not, notes `difference`.
- */
+/* Returns whether to keep a default of the source that differs from brood's (--defaults). If not,
+ * adds `difference` as a note. */
 bool draft_keeps_default(struct draft *child, const char *key, const char *difference);
 
-/* What it means that settings are not imported. A table ends with LOSS_RULE_UNKNOWN, so that
- * whatever a reader does not understand fails --strict. */
+/* How to report settings that are not imported. A table ends with LOSS_RULE_UNKNOWN, so that any
+ * setting that a reader does not understand fails --strict. */
 struct loss_rule {
     const char *keys; /* for text_among */
     enum loss_kind kind;
@@ -151,7 +155,8 @@ bool loss_rules_know(const struct loss_rule *rules, const char *key);
 
 /* ----------------------------------------------------------------- words.c */
 
-/* All group by ' and ". They differ in what a backslash does, and in where they end. */
+/* All styles group words by ' and ". They differ in their handling of backslashes, and in where the
+ * input ends. */
 enum quoting {
     QUOTING_SHLEX,        /* Python's shlex.split */
     QUOTING_HONCHO,       /* the same, up to a # */
@@ -159,8 +164,8 @@ enum quoting {
     QUOTING_UNIT,         /* C escapes; an unknown one is an error */
     QUOTING_UNIT_COMMAND, /* C escapes; an unknown one stays */
 };
-/* The next word, and `*text` moves behind it. NULL: there is none; after an error, such as an open
- * quote, `*text` is NULL too. */
+/* Returns the next word and advances `*text` past it, or returns NULL if there is none. After an
+ * error, such as an unterminated quote, `*text` is NULL too. */
 const char *words_next(struct import *import, const char **text, enum quoting quoting);
 /* All words up to the end or an error; `*text` as above. */
 cJSON *words_split(struct import *import, const char **text, enum quoting quoting);

@@ -1,12 +1,12 @@
-/* running.c — a unit as systemd has loaded it. `systemctl show` names its files, and overrides
- * them. It cannot replace them: it joins a command's arguments with blanks and no quotes, and does
- * not tell a setting from a default. */
+/* running.c — imports a unit as systemd has loaded it. The output of `systemctl show` names the
+ * unit files and overrides their values. It cannot replace the files, because it joins a command's
+ * arguments without quoting and does not distinguish a setting from a default. */
 #include "import/unit.h"
 
 static const struct setting {
     const char *key;
     const char *usual;    /* what is shown if nothing sets it; NULL: that depends on the machine */
-    const char *property; /* where its name is not the key */
+    const char *property; /* the property's name, if it differs from the key */
 } settings[] = {
     {"Type", "simple", NULL},
     {"Restart", "no", NULL},
@@ -42,7 +42,8 @@ static const char *property(struct import *import, const char *shown, const char
     return parts == NULL ? NULL : parts[1];
 }
 
-/* What is shown has its specifiers replaced already, and is quoted for a shell. */
+/* In the output of `systemctl show`, specifiers are already replaced and values are quoted for a
+ * shell. */
 static void override(struct unit *unit, const char *key, const char *shown)
 {
     GString *value = g_string_new(NULL);
@@ -88,7 +89,8 @@ static void override_settings(struct unit *unit, const char *shown)
     }
 }
 
-/* The files' commands must be the loaded ones, for the words cannot be told from what is shown. */
+/* The commands in the files must match the loaded ones, because the arguments cannot be recovered
+ * from `systemctl show`. */
 static void compare_commands(struct unit *unit, const char *shown, const char *key)
 {
     struct import *import = unit->import;

@@ -93,7 +93,8 @@ static cJSON *finish_command(const struct draft *child, bool is_s6)
 
 static void convert_finish(struct draft *child, bool is_s6)
 {
-    /* In a container, `finish` often ends process 1, which on a node would be the machine's. */
+    /* In a container, `finish` often terminates process 1, which on a node is the machine's
+     * init. */
     static const char controls_supervisor[] =
         "(?m)^[^#\n]*\\b(sv|svc|runit-init|s6-(sv\\w+|rc|permafailon|linux-init\\S*)|supervise|"
         "finish-default|halt|poweroff|reboot|shutdown|p?kill|killall5?|exit 125)\\b";
@@ -159,7 +160,8 @@ static const char *read_script(const struct draft *child, const char *name)
 
 static void convert_oneshot(struct draft *child, const char *up)
 {
-    /* An empty one is a milestone for others to depend on. Plain words need no execline. */
+    /* An empty `up` is only a milestone for other services to depend on. Plain words need no
+     * execline. */
     const char *words = *up == '\0' ? "true" : strpbrk(up, "\"{}\\#") ? "execlineb -P ./up" : up;
     double timeout_ms = text_integer(read_setting(child, "timeout-up"), 10);
     child->is_job = true;

@@ -9,7 +9,7 @@
 bool service_is_bundle(struct import *import, const char *path);
 /* The names of the services that s6-rc starts before this one, with bundles resolved. */
 cJSON *service_dependencies(struct import *import, const char *path);
-/* The names of the services in `tree` that are started at boot. NULL: nothing there tells. */
+/* The names of the services in `tree` that are started at boot. Returns NULL if that is unknown. */
 cJSON *service_find_enabled(struct import *import, const char *tree);
 
 #endif

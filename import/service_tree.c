@@ -18,7 +18,7 @@ static cJSON *read_names(struct import *import, const char *service, const char 
     return names;
 }
 
-/* Appends to `names` all that the services in it list under `keys`, directly or not. */
+/* Appends to `names` every service that those in `names` list under `keys`, transitively. */
 static void follow(struct import *import, const char *tree, const char *keys, cJSON *names)
 {
     const cJSON *key_list = text_split(import, keys, " ");

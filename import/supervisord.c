@@ -1,4 +1,4 @@
-/* supervisord.c — supervisord.conf, as supervisor 4 reads it: one bad value refuses the file.
+/* supervisord.c — supervisord.conf, as supervisor 4 reads it: one invalid value rejects the file.
  * The syntax is that of Python's configparser, which no C library reads. */
 #include "import/reader.h"
 
@@ -40,7 +40,8 @@ static const struct {
 
 /* ------------------------------------------------------------------ syntax */
 
-/* A comment begins inside quotes too. %(here)s belongs to the file that the line stands in. */
+/* A comment can begin even inside quotes. %(here)s is the directory of the file that contains the
+ * line. */
 static char *clean_line(struct import *import, const char *text, const char *here)
 {
     GString *line = g_string_new(NULL);
@@ -188,8 +189,8 @@ static double get_number(const struct section *section, const char *key, double 
     return otherwise;
 }
 
-/* A="x, y",B=2 is read as tokens in fours; the fourth may be anything. Each variable becomes a
- * name, ENV_A. */
+/* Parses A="x, y",B=2 in groups of four tokens; the fourth (the separator) may be anything. Each
+ * variable also becomes available for expansion, as ENV_A. */
 static cJSON *read_environment(const struct section *section, const char *text)
 {
     static const char token[] =
@@ -267,7 +268,7 @@ static void convert_process(struct draft *child, const struct section *program,
                             const struct section *global)
 {
     struct import *import = child->import;
-    /* supervisord takes its own directory and umask only when it goes into the background. */
+    /* supervisord applies its own directory and umask only when it daemonises. */
     bool detaches = get_number(global, "nodaemon", as_boolean, 0) == 0;
     const char *directory = get(program, "directory") ?: detaches ? get(global, "directory") : NULL;
     if (directory != NULL) {
@@ -354,7 +355,7 @@ static void convert_logs(struct draft *child, const struct section *program)
     draft_set_number(child, "logs.keep", keep, why(program, keep_key));
 }
 
-/* To supervisord a name need be unique only within its group: mail:00. */
+/* In supervisord, a name needs to be unique only within its group, as in mail:00. */
 static const char *full_name(const struct section *program, const char *name)
 {
     const char *group = json_string(program->names, "group_name");
@@ -433,7 +434,7 @@ static void read_program(const struct section *global, const char *title, const 
         map_set(program.names, "process_num", text_format(import, "%.0f", first + i));
         struct draft *child = read_process(&program, global, global_env);
         draft_set(child, "groups", groups, group.name);
-        child->priority = outer + own / 1e6; /* its own counts within the group */
+        child->priority = outer + own / 1e6; /* the program's priority orders it within the group */
     }
 }
 

@@ -300,7 +300,7 @@ static void convert_limits(struct unit *unit)
 
 /* ------------------------------------------------- start, restart and stop */
 
-/* To systemd a timeout of 0 is none. */
+/* In systemd, a timeout of 0 means no timeout. */
 static struct unit_value read_timeout(struct unit *unit, const char *keys, double otherwise)
 {
     struct unit_value value = unit_number(unit, keys, unit_ms, otherwise);
@@ -377,7 +377,8 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
     }
 }
 
-/* Of SuccessExitStatus= or its kin: exit codes as numbers, and signals by their full names. */
+/* Of SuccessExitStatus= or a similar key: exit codes as numbers, and signals by their full names.
+ */
 static cJSON *read_statuses(struct unit *unit, const char *key)
 {
     cJSON *statuses = list_new(unit->import);
@@ -613,7 +614,7 @@ void unit_convert(struct unit *unit)
     judge_unused(unit);
 }
 
-/* A file that is not named like a unit lends it the name of its directory. */
+/* If the file is not named like a unit, the name of its directory is used. */
 static const char *name_of(struct import *import, const char *text)
 {
     const char *name = import->options->name ?: path_name(import->path);

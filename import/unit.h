@@ -8,7 +8,7 @@
 struct unit_line {
     const char *section, *key, *value;
     const char *place; /* "override.conf:3" */
-    bool used;         /* something has read it; the other lines are losses */
+    bool used;         /* the line has been read; unread lines are reported as losses */
     struct unit_line *next;
 };
 
@@ -23,15 +23,17 @@ struct unit {
 
 /* ------------------------------------------------------------- unit_file.c */
 
-/* `path`, or that of a@.service if it names an a@b.service that does not exist. */
+/* Returns `path`, or the path of the template a@.service if `path` names an a@b.service that does
+ * not exist. */
 const char *unit_file_or_template(struct import *import, const char *path);
 /* The path of a unit in the first of `directories` that has it, or else its template; or NULL. */
 const char *unit_find(struct import *import, const cJSON *directories, const char *name);
 /* The path of a unit in the directory where systemd would find it or its template; or NULL. */
 const char *unit_find_installed(struct import *import, const char *name);
 
-/* Where systemd looks for the neighbours of a unit in `directory`, first one first: all of its
- * search path below the same root, or only `directory` if that is not part of it. */
+/* The directories in which systemd looks for units related to one in `directory`, highest priority
+ * first. That is the whole search path below the same root, or only `directory` if it is not in the
+ * search path. */
 cJSON *unit_directories(struct import *import, const char *directory);
 
 struct unit *unit_new(struct import *import, const char *name);
@@ -41,13 +43,13 @@ void unit_parse(struct unit *unit, const char *path, const char *text);
 void unit_parse_drop_ins(struct unit *unit);
 void unit_add(struct unit *unit, struct unit_line line);
 
-/* Replaces %i and its kin. NULL: one is unknown, and `line` has been noted as ignored. */
+/* Replaces %i and similar. NULL: one is unknown, and `line` has been noted as ignored. */
 const char *unit_expand(struct unit *unit, const struct unit_line *line, const char *text);
 
 /* ---------------------------------------------------------- unit_enabled.c */
 
 /* The names of the units that are started at boot, or by a timer, socket or path that is. NULL if
- * the units in `directory` are not installed, so that nothing tells. */
+ * the units in `directory` are not installed, so that this is unknown. */
 cJSON *unit_find_enabled(struct import *import, const char *directory);
 
 /* ----------------------------------------------------------- unit_values.c */
@@ -55,7 +57,8 @@ cJSON *unit_find_enabled(struct import *import, const char *directory);
 /* `keys` are for text_among, and count as one setting. */
 const struct unit_line *unit_next(struct unit *unit, const struct unit_line *after,
                                   const char *keys);
-/* The first line of a list that no empty value has reset. Go on with unit_next. */
+/* Returns the first line of a list after its last reset by an empty value. Continue with
+ * unit_next. */
 const struct unit_line *unit_list(struct unit *unit, const char *keys);
 void unit_ignore(struct unit *unit, const struct unit_line *line);
 
@@ -65,7 +68,7 @@ struct unit_value {
     double number;
     const char *why; /* "Key=value", or that it is the default */
 };
-/* Returns NAN for what systemd refuses, UNIT_RESET for what restores the default. */
+/* Returns NAN for an invalid value, and UNIT_RESET for a value that restores the default. */
 typedef double unit_parser(const char *text);
 #define UNIT_RESET (-INFINITY)
 #define UNIT_SHARE (-1) /* a percentage of the machine */
@@ -84,7 +87,7 @@ bool unit_flag(struct unit *unit, const char *key);
 
 #define UNIT_COMMAND_KEYS                                                                          \
     "ExecStart ExecCondition ExecStartPre ExecStartPost ExecStop ExecStopPost ExecReload"
-/* Of ExecStart= or its kin: a list of {"prefixes": "-+", "command": […], "argv0": with @}. */
+/* Of ExecStart= or a similar key: a list of {"prefixes": "-+", "command": […], "argv0": with @}. */
 cJSON *unit_commands(struct unit *unit, const char *key);
 /* Sets command, hooks and reload. Times are in milliseconds. */
 void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms, double stop_ms);
@@ -102,7 +105,7 @@ void unit_convert_triggers(struct unit *service);
 /* --------------------------------------------------------------- systemd.c */
 
 #define UNIT_TIMEOUT_MS 90000
-#define UNIT_LONGEST_MS 86400000 /* brood waits no longer for a start or a hook */
+#define UNIT_LONGEST_MS 86400000 /* brood's maximum timeout for a start or a hook */
 /* Fills the unit's child. */
 void unit_convert(struct unit *unit);
 

@@ -1,4 +1,4 @@
-/* unit_commands.c — ExecStart= and its kin. systemd splits a line into words, replaces specifiers
+/* unit_commands.c — ExecStart= and similar. systemd splits a line into words, replaces specifiers
  * in each word, and replaces variables only when it starts the command. */
 #include "import/unit.h"
 #include "model/spec/signals.h"
@@ -14,7 +14,7 @@ static const char set_by_systemd[] =
 
 /* ------------------------------------------------------------------ syntax */
 
-/* Only where it stands alone, and unquoted. */
+/* Skips `word` only if it is a separate, unquoted word. */
 static bool skip_word(const char **text, const char *word)
 {
     const char *at = *text + strspn(*text, BLANKS);
@@ -201,7 +201,7 @@ static const char *detach_signal(struct import *import, cJSON *commands)
     return signal_to_name((int)signal);
 }
 
-/* "a && b"; NULL if a prefix asks for more than that. */
+/* Joins the commands as "a && b". Returns NULL if a prefix needs more than a shell can express. */
 static const char *script_of(struct import *import, const cJSON *commands)
 {
     cJSON *script = list_new(import);
@@ -250,7 +250,7 @@ static bool check_starts(struct unit *unit, cJSON *all)
                    "multiple commands are allowed only with Type=oneshot; an empty ExecStart= "
                    "resets the list");
     }
-    if (child->is_job) { /* it has started when it has ended */
+    if (child->is_job) { /* a oneshot counts as started when it has exited */
         list_extend(json_member(all, "ExecStart"), json_member(all, "ExecStartPost"));
         json_put(all, "ExecStartPost", cJSON_CreateArray());
     }

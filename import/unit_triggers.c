@@ -36,7 +36,7 @@ static struct unit *read_trigger(struct draft *child, const char *path)
 
 const char *unit_started_by(struct import *import, const char *path)
 {
-    /* Every service asks about every trigger, so each is read only once for this. */
+    /* Every service checks every trigger, so the result is cached. */
     if (json_member(import->triggers, path) == NULL) {
         struct draft *unreported = import_allocate(import, sizeof *unreported);
         *unreported = (struct draft){
@@ -94,7 +94,7 @@ static bool is_unused(struct unit *service, const char *trigger)
 
 /* ------------------------------------------------------------------ timers */
 
-/* What all timers of a service have asked for. */
+/* The combined settings of all timers of a service. */
 struct timing {
     struct unit *service;
     struct calendar_event event;

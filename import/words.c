@@ -1,8 +1,8 @@
-/* words.c — splits a command line into words. No two of the formats do that alike, and none as a
- * shell does. */
+/* words.c — splits a command line into words. Each format has its own rules, and none follows the
+ * shell's. */
 #include "import/reader.h"
 
-/* Exactly `count` digits; 0 otherwise, which no escape may stand for. */
+/* Reads exactly `count` digits. Returns 0, which is not a valid escape value, on failure. */
 static gunichar read_digits(const char *text, size_t count, int base)
 {
     gunichar value = 0;
@@ -14,7 +14,8 @@ static gunichar read_digits(const char *text, size_t count, int base)
     return value;
 }
 
-/* `text` follows a backslash and is not empty. Returns how much of it is the escape; 0: none. */
+/* `text` follows a backslash and is not empty. Returns the length of the escape, or 0 if it is
+ * invalid. */
 static size_t append_c_escape(GString *word, const char *text)
 {
     static const char letters[] = "abfnrtvs\\\"'", meanings[] = "\a\b\f\n\r\t\v \\\"'";
@@ -36,7 +37,7 @@ static size_t append_c_escape(GString *word, const char *text)
     return 3;
 }
 
-/* `at` follows a backslash. Returns where to go on; NULL: an error. */
+/* `at` follows a backslash. Returns the position at which to continue, or NULL on error. */
 static const char *append_escape(GString *word, const char *at, char quote, enum quoting quoting)
 {
     bool literal = false; /* the backslash stands for itself */

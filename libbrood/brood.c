@@ -14,7 +14,7 @@
 struct brood {
     int fd;
     bool skipping;         /* the line that is coming is too long */
-    size_t size, consumed; /* of `bytes`: what was read, and how much of it is dealt with */
+    size_t size, consumed; /* bytes read into `bytes`, and bytes already processed */
     char bytes[LINE_MAX_BYTES];
 };
 
@@ -67,7 +67,7 @@ static enum brood_kind kind_of(const char *type, bool has_id)
     return BROOD_OTHER;
 }
 
-/* False: it is no message, such as the rest of a line whose writer died. */
+/* Returns false if the line is not a message, such as a partial line whose writer died. */
 static bool parse(const char *line, size_t size, struct brood_event *event)
 {
     cJSON *tree = cJSON_ParseWithLength(line, size);

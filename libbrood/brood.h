@@ -1,5 +1,5 @@
-/* brood.h — for a program that brood runs: messages and calls to its name, hand-off of its state
- * when it is moved, readiness. A thin layer over a socket that carries one line of JSON per
+/* brood.h — lets a program that brood runs receive messages and calls, hand off its state when it
+ * is moved, and report readiness. A thin layer over a socket that carries one line of JSON per
  * message. Build with: cc worker.c $(pkg-config --cflags --libs brood)
  *
  * The child's spec must say "channel": true. One thread at a time may use a `struct brood`. JSON
@@ -18,8 +18,8 @@ extern "C" {
 #define BROOD_BODY_MAX (64 * 1024) /* bytes of a body, or of a state, as JSON */
 
 struct brood;
-/* Opens the channel that BROOD_CHANNEL_FD names; programs that are started by this one do not
- * inherit it. NULL with errno: ENOENT when brood has not given this process a channel. */
+/* Opens the channel named by BROOD_CHANNEL_FD. Subprocesses do not inherit it. Returns NULL and
+ * sets errno on failure; ENOENT means that brood has not given this process a channel. */
 struct brood *brood_open(void);
 /* Accepts NULL. */
 void brood_close(struct brood *brood);
@@ -42,8 +42,9 @@ struct brood_event {
     uint64_t id;
     cJSON *value; /* NULL: none */
 };
-/* Waits at most `timeout_ms` (-1: for ever) for the next event. 1: it is in `event`, for
- * brood_event_clear; 0: none came; -1 with errno: the channel is closed (ECONNRESET) or broken. */
+/* Waits up to `timeout_ms` (-1: forever) for the next event. Returns 1 if `event` was filled
+ * (release it with brood_event_clear), 0 if no event arrived, or -1 with errno if the channel is
+ * closed (ECONNRESET) or broken. */
 int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms);
 void brood_event_clear(struct brood_event *event);
 
@@ -66,14 +67,14 @@ struct brood_callbacks {
     void (*end_handoff)(const cJSON *state, void *data);
     void (*resolve_conflict)(const cJSON *state, void *data);
 };
-/* Waits at most `timeout_ms` for an event and deals with it; returns as brood_receive. A program's
+/* Waits at most `timeout_ms` for an event and handles it; returns as brood_receive. A program's
  * whole loop may be: while (brood_step(brood, &callbacks, -1) >= 0) {} */
 int brood_step(struct brood *brood, const struct brood_callbacks *callbacks, int timeout_ms);
 
 /* ---- readiness, systemd's way */
 
-/* Sends "READY=1", "STATUS=half way", "WATCHDOG=1" …, as sd_notify does. False with errno, which is
- * 0 if NOTIFY_SOCKET is not set. Blocks for a second at most. */
+/* Sends "READY=1", "STATUS=half way", "WATCHDOG=1" …, as sd_notify does. On failure, returns false
+ * with errno, which is 0 if NOTIFY_SOCKET is not set. Blocks for a second at most. */
 bool brood_notify(const char *state);
 
 #ifdef __cplusplus

@@ -1,5 +1,5 @@
-/* descendants.h — the processes below one, as /proc lists them. The runner is a subreaper, so all
- * processes of its child are below it. */
+/* descendants.h — the descendants of a process, as /proc lists them. The runner is a subreaper, so
+ * all processes of its child are below it. */
 #ifndef BROOD_RUNNER_DESCENDANTS_H
 #define BROOD_RUNNER_DESCENDANTS_H
 
@@ -7,9 +7,10 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Of pid_t, parents before their children, older siblings first. For g_array_unref. */
+/* Returns an array of pid_t, with parents before their children and older siblings first. Free it
+ * with g_array_unref. */
 GArray *descendants_of(pid_t pid);
-/* Only those directly below it. */
+/* Counts only direct children. */
 unsigned descendants_count_children(pid_t pid);
 bool descendants_have(const GArray *pids, pid_t pid);
 /* One that is forked meanwhile may be missed. */

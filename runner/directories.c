@@ -1,12 +1,13 @@
 /* directories.c — makes and removes a child's directories. Root works here in places that the
- * child's user can write to, so every step goes by descriptor.
+ * child's user can write to, so every step uses descriptors, not paths.
  *
  * Children may share a runtime directory, as replicas and surge replicas do, and the last one
  * removes it. Each path has a byte in LOCK_FILE: a runner holds a read lock on it while it lives,
  * and needs the write lock for the removal. That also works across the agents of one machine.
  *
  * Further on in that file, each directory has a range with one byte for each uid. A runner holds a
- * read lock on that of its child's user, so that the directory is not given away while in use. */
+ * read lock on that of its child's user, so that the directory does not change its owner while in
+ * use. */
 #include "base/files/ownership.h"
 #include "base/hash.h"
 #include "runner/exec_context.h"
@@ -57,7 +58,8 @@ void directories_export(struct exec_context *context)
     }
 }
 
-/* Closes `parent`. Follows a link only where nobody but we can have put it. -1 with errno. */
+/* Closes `parent`. Follows a symbolic link only in a directory that no other user can write to.
+ * Returns -1 with errno on failure. */
 static int descend(int parent, const char *name, bool creates)
 {
     struct stat status;
@@ -163,7 +165,7 @@ static bool make_one(struct exec_context *context, const Brood__Directory *direc
                      int64_t *other_user)
 {
     const Brood__RunnerOrder *order = context->order;
-    mode_t mask = umask(022); /* the child's is not meant for the parents */
+    mode_t mask = umask(022); /* the child's umask must not apply to parent directories */
     int made = open_below(context, directory->type, directory->path, true);
     umask(mask);
     if (made < 0) return false;
@@ -190,7 +192,7 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         /* A clean-up must not bring back a directory for data that is no longer here. */
         if (context->order->cleanup_only && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
             continue;
-        /* The administrator may have closed it on purpose. */
+        /* The administrator may have restricted its permissions on purpose. */
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION &&
             g_file_test(path, G_FILE_TEST_IS_DIR))
             continue;
@@ -237,7 +239,8 @@ void directories_remove(const struct exec_context *context)
     int locks = context->directory_locks;
     /* The start ended before it claimed any. Those that exist may be in use by other children. */
     if (locks < 0 && geteuid() == 0) return;
-    /* Unlock first, or two that end together would each leave the directory to the other. */
+    /* Unlock first. Otherwise two runners that exit together would each leave the removal to the
+     * other. */
     if (locks >= 0) fcntl(locks, F_OFD_SETLK, &(struct flock){.l_type = F_UNLCK});
     for (size_t i = 0; i < context->spec->n_directories; i++) {
         const Brood__Directory *directory = context->spec->directories[i];

@@ -19,7 +19,7 @@ void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *o
     }
 }
 
-/* To stdout, because the last line on stderr is taken for the reason of a crash. */
+/* Writes to stdout, because the last line on stderr is reported as the reason for a crash. */
 void exec_context_log(const char *format, ...)
 {
     va_list arguments;

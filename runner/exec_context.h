@@ -1,5 +1,5 @@
-/* exec_context.h — what all commands of one child run in: their variables, directories and sandbox.
- * Any of this may block. */
+/* exec_context.h — the environment of all commands of one child: variables, directories and
+ * sandbox. All functions may block. */
 #ifndef BROOD_RUNNER_EXEC_CONTEXT_H
 #define BROOD_RUNNER_EXEC_CONTEXT_H
 
@@ -23,10 +23,10 @@ struct exec_context {
     const Brood__RunnerOrder *order;
     const Brood__ChildSpec *spec;
     GHashTable *variables; /* name → value; without those of env_files */
-    struct view outside;   /* of the sandbox; -1: there is none, or no way back */
+    struct view outside;   /* outside the sandbox; -1: no sandbox, or it cannot be left */
     int directory_locks;   /* its claims on directories; -1: it has none */
     struct private_tmp tmps[PRIVATE_TMPS];
-    bool is_made;        /* directories and sandbox are there */
+    bool is_made;        /* the directories and the sandbox have been created */
     bool is_cleaning_up; /* commands run even without their working directory or env_files */
 };
 
@@ -34,8 +34,8 @@ struct exec_context {
 void exec_context_open(struct exec_context *context, const Brood__RunnerOrder *order);
 /* Writes a line into the child's log. */
 void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
-/* Sets a failure that another try on this node does not fix: the text, and the description of
- * errno. Returns false. */
+/* Sets a failure that a retry on this node would not fix. The reason is the text followed by the
+ * description of errno. Returns false. */
 bool exec_context_fail(struct start_failure *failure, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
 char *exec_context_read_file(const char *path, size_t size_max);
@@ -44,10 +44,10 @@ char *exec_context_read_file(const char *path, size_t size_max);
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
 /* Opens it for reading, without making it. -1 with errno. */
 int directory_open(const struct exec_context *context, const Brood__Directory *directory);
-/* Sets RUNTIME_DIRECTORY and its kin, unless the spec does. */
+/* Sets RUNTIME_DIRECTORY and the related variables, unless the spec does. */
 void directories_export(struct exec_context *context);
 bool directories_make(struct exec_context *context, struct start_failure *failure);
-/* The runtime directories that are not to be preserved, and that no other child uses. */
+/* Removes the runtime directories that are not preserved and that no other child uses. */
 void directories_remove(const struct exec_context *context);
 /* Removes a file or a tree, without following links or entering mount points. False with errno. */
 bool directory_remove_tree(int parent, const char *name);

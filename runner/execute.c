@@ -68,7 +68,7 @@ static char **list_variables(GHashTable *variables)
 static char **list_arguments(const struct exec_context *context, const Brood__ChildSpec *spec,
                              char *const *variables)
 {
-    /* Every user can read a command line, so a secret stands for itself there. */
+    /* Every user can read a command line, so references to secrets are left unexpanded. */
     for (size_t i = 0; i < spec->n_secrets; i++) {
         const char *name = spec->secrets[i]->key;
         g_hash_table_replace(context->variables, g_strdup(name), g_strdup_printf("${%s}", name));
@@ -93,7 +93,7 @@ static bool set_at_most(int resource, struct rlimit *limit, rlim_t most)
     return setrlimit((unsigned)resource, limit) == 0;
 }
 
-/* Units ask for generous limits, and count on getting the closest that the machine allows. */
+/* Units often request very high limits, and expect to get the highest that the machine allows. */
 static bool set_rlimit(const Brood__StringEntry *entry, bool verbose)
 {
     int resource = rlimit_from_name(entry->key);
@@ -205,7 +205,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     if (privileges == BROOD__PRIVILEGES__USER && !find_user(context->order, &start, failure))
         return false;
     if (!set_attributes(process, hook == NULL, failure)) return false;
-    /* Across the change of user. exec drops all but the ambient ones. */
+    /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
     if (!enter_as_user(context, &start, parent, &step)) {
         *failure = start_failure_from_warden(spec, step, errno);

@@ -35,7 +35,7 @@ static void task_reset(struct task *task)
 void task_signal(const struct task *task, int number)
 {
     if (task->pidfd >= 0) syscall(SYS_pidfd_send_signal, task->pidfd, number, NULL, 0);
-    else if (task->pid > 0) kill(task->pid, number); /* our own, and not reaped */
+    else if (task->pid > 0) kill(task->pid, number); /* our own child, not yet reaped */
 }
 
 static void read_outcome(struct task *task)
@@ -138,7 +138,7 @@ static void read_signals(struct runner *runner)
     }
 }
 
-/* The hooks' stderr passes through here, so that a failure can be reported with its own words. */
+/* The hooks' stderr passes through here, so that a failure can be reported with its last output. */
 static void copy_hook_errors(struct runner *runner)
 {
     static char bytes[PIPE_BYTES];

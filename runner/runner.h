@@ -1,6 +1,6 @@
 /* runner.h — a runner's processes, the warden's requests, and the report to the agent. runner_wait
  * keeps them up to date, so that runner_main.c can be written as sequential code. One
- * thread; all lasts as long as the process. */
+ * thread; everything lasts as long as the process. */
 #ifndef BROOD_RUNNER_RUNNER_H
 #define BROOD_RUNNER_RUNNER_H
 
@@ -13,7 +13,7 @@
 
 /* A process that the runner waits for. */
 struct task {
-    pid_t pid;                    /* 0: none lives */
+    pid_t pid;                    /* 0: not running */
     int pidfd;                    /* of one that was adopted, else -1 */
     int outcome;                  /* a pipe that gives `failure`, or EOF on exec; -1 after that */
     int status;                   /* of wait(2), once it has ended */
@@ -39,7 +39,7 @@ struct runner {
     int cleanup_folder; /* of the order's cleanup_file; -1: none */
 
     int relay; /* the program's NOTIFY_SOCKET, with process.accept_main_pid; else -1 */
-    struct notify_message unforwarded; /* all that came there since the agent was last told */
+    struct notify_message unforwarded; /* received on the relay but not yet forwarded */
     bool has_unforwarded;
 };
 

@@ -1,8 +1,8 @@
 /* brood-runner — runs one start of a child whose spec asks for more than an exec: directories,
  * sandbox, hooks, the program, reloads, the stop. Then it exits as the program did.
  *
- * The warden starts it in the child's cgroup, so the fence and "never two" cover all of that, and
- * whatever blocks here delays this child alone. See docs/decisions/0018-runner.md.
+ * The warden starts it in the child's cgroup, so the fence and the at-most-once guarantee cover all
+ * of that, and whatever blocks here delays this child alone. See docs/decisions/0018-runner.md.
  *
  * If it is killed, another one is started only to clean up: docs/decisions/0031-cleanup.md.
  *
@@ -26,7 +26,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define POLL_MS 20 /* for what gives no event: a pid file, a process that a kill has missed */
+#define POLL_MS 20 /* for polling a pid file, or a process that a kill has missed */
 #define PID_FILE_BYTES 4096
 #define DATA_POLL_MS 500   /* for a state directory that is missing */
 #define FILES_POLL_MS 2000 /* for the first file in BROOD_DATA_DIR */
@@ -91,7 +91,7 @@ static bool main_lives(struct runner *runner)
 
 /* ---------------------------------------------------------------- hooks */
 
-/* Whether hooks may go on. One that is cut short is stopped with the other processes. */
+/* Whether hooks may continue. An interrupted hook is stopped with the other processes. */
 typedef bool hook_condition(struct runner *runner);
 
 static bool is_wanted(struct runner *runner)
@@ -115,7 +115,7 @@ static bool always(struct runner *runner)
     return true;
 }
 
-/* Why it failed, for g_free; or NULL. */
+/* Returns the reason for the failure (for g_free), or NULL on success. */
 static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condition *may_continue)
 {
     static const Brood__ChildSpec plain = BROOD__CHILD_SPEC__INIT;
@@ -140,7 +140,7 @@ static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condi
     return exit_reason(&plain, &exit, &class);
 }
 
-/* The same for a list, up to the first failure that counts. */
+/* Like run_hook, for a list. Stops at the first failure that is not ignored. */
 static char *run_hooks(struct runner *runner, const char *list, Brood__Hook *const *hooks,
                        size_t count, hook_condition *may_continue)
 {
@@ -157,8 +157,8 @@ static char *run_hooks(struct runner *runner, const char *list, Brood__Hook *con
 
 /* ---------------------------------------------------------------- the record of the clean-up */
 
-/* Makes the record durable, which the agent has no time for. Its folder stays open, because a
- * sandbox may hide it. */
+/* Syncs the record, which the agent cannot wait for. Its directory stays open, because a sandbox
+ * may hide it. */
 static bool open_cleanup_file(struct runner *runner, struct start_failure *failure)
 {
     const char *path = runner->context.order->cleanup_file;
@@ -190,8 +190,8 @@ static bool make_context(struct runner *runner, struct start_failure *failure)
     return runner->context.is_made;
 }
 
-/* The agent notes the reason and stops us. To exit at once would lose the reason while there is no
- * agent. Returns false. */
+/* Reports the failure and waits for the agent to stop the runner. Exiting immediately would lose
+ * the reason if the agent is down. Returns false. */
 static bool fail(struct runner *runner, Brood__ChildStatus__Failure class, const char *reason)
 {
     MESSAGE_SET(&runner->report, failure, class);
@@ -253,7 +253,7 @@ static bool prepare(struct runner *runner)
     if (runner->report.n_marks > 0) runner_report(runner); /* before a hook writes there */
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))
         return false;
-    kill_all(runner); /* what they have left would be taken for the daemon */
+    kill_all(runner); /* leftovers of the hooks would be mistaken for the daemon */
     return true;
 }
 
@@ -390,7 +390,7 @@ static void stop_main(struct runner *runner, struct stop *stop)
 static void stop_leftovers(struct runner *runner, struct stop *stop)
 {
     const Brood__ChildSpec *spec = runner->context.spec;
-    uint64_t end_ms = RUNNER_FOREVER; /* the warden keeps the time of a stop */
+    uint64_t end_ms = RUNNER_FOREVER; /* the warden enforces the stop timeout */
     if (is_wanted(runner)) {
         end_ms = clock_boot_ms() + (uint64_t)warden_rest_ms(spec->shutdown_ms, runner->main.status);
         runner->stop_signal = signal_from_name(spec->stop_signal);
@@ -407,7 +407,7 @@ static void stop_processes(struct runner *runner, bool started)
 {
     g_autoptr(GArray) signalled = g_array_new(FALSE, FALSE, sizeof(pid_t));
     struct stop stop = {.signalled = signalled};
-    /* SIGABRT is for a program that hangs, and is to show where. */
+    /* SIGABRT is sent to a hung program to show where it hangs, so the stop hooks are skipped. */
     if (started && runner->main.pid > 0 && runner->stop_signal != SIGABRT)
         runner->report.hook_trouble =
             run_hooks(runner, HOOKS(spec_hooks(runner->context.spec), stop), has_time_to_stop);

@@ -12,7 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* Of two for the same path, the later one wins. */
+/* If a path has two of these, the later one wins. */
 enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE };
 
 struct place {
@@ -99,8 +99,8 @@ static int compare_places(const void *a, const void *b)
     return order != 0 ? order : (int)one->access - (int)other->access;
 }
 
-/* The child's user may put a link into a path after realpath has seen it. To follow that would
- * mount what the user cannot reach at a place that it can. */
+/* The child's user may insert a symbolic link into a path after realpath has resolved it. Following
+ * that link would mount files that the user cannot access at a path that it can. */
 static int open_exactly(const char *path)
 {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
@@ -170,7 +170,7 @@ static bool add_all(GArray *places, const struct exec_context *context,
     return artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure);
 }
 
-/* The user may also rename a folder that it cannot enter, and put one of its own there. */
+/* The user may also rename a directory that it cannot enter, and put one of its own there. */
 static bool is_still_there(int tree, int target)
 {
     struct stat copied, found;

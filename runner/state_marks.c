@@ -30,7 +30,8 @@ static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
             places[count++] =
                 (struct place){directory, (uint32_t)hash_pair("state", directory->path)};
     }
-    /* With an unprivileged agent it contains the state directories, whose marks stand for it. */
+    /* With an unprivileged agent, BROOD_DATA_DIR contains the state directories, whose marks then
+     * cover it. */
     if (count > 0 ? geteuid() == 0 : spec_is_bound(spec))
         places[count++] = (struct place){NULL, (uint32_t)hash_pair("data", "")};
     return count;
@@ -171,7 +172,7 @@ bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *r
         g_autofree char *path = place_path(context, place);
         int opened = place_open(context, place);
         if (opened < 0) {
-            report->n_marks = 0; /* a part of them would replace the whole list */
+            report->n_marks = 0; /* a partial list would replace the complete one */
             return exec_context_fail(failure, "cannot open directory '%.200s'", path);
         }
         Brood__DataMark *mark = message_new(&brood__data_mark__descriptor);

@@ -16,8 +16,9 @@ char *state_marks_find_missing(const struct exec_context *context);
  * order's marks of paths that the spec no longer has. */
 bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *report,
                       struct start_failure *failure);
-/* Notes in the report's marks which directories have files now. One that has become empty counts as
- * such only with `may_be_emptied`: the program has ended in good order, so that was its doing. */
+/* Records in the report's marks which directories contain files now. A directory that has become
+ * empty is recorded as empty only with `may_be_emptied`, which means that the program exited
+ * cleanly and so emptied it on purpose. */
 void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport *report,
                          bool may_be_emptied);
 /* Whether the child is bound, has no state directory, and has no files in BROOD_DATA_DIR so far.

@@ -1,9 +1,9 @@
 /* brood-unpack — unpacks the archive on standard input below the working directory.
  *
- *     brood-unpack FOLDER RESERVE_BYTES < ARCHIVE
+ *     brood-unpack DIRECTORY RESERVE_BYTES < ARCHIVE
  *
  * A program of its own, because libarchive is large and its input may be hostile. It prints errors
- * to stderr, and exits with ENOSPC if that is for lack of room. The agent does not trust the
+ * to stderr, and exits with ENOSPC if the disk is full. The agent does not trust the
  * result: see agent/artifacts/tree.h. */
 #include "base/files/disk_room.h"
 #include "model/limits.h"
@@ -32,16 +32,16 @@
 #include <unistd.h>
 
 #define BLOCK_BYTES 65536
-/* The agent puts its cache's path in front, and could not remove what then passes PATH_MAX. */
+/* The agent prepends its cache's path, and could not remove a path longer than PATH_MAX. */
 #define PATH_BYTES_MAX (PATH_MAX / 2)
-/* What each part of a path counts as: folders and empty files take room too. */
+/* The size charged for each path component, because directories and empty files use space too. */
 #define NAME_BYTES 256
 #define NOBODY 65534
 #define MEMORY_BYTES ((rlim_t)1 << 30) /* xz -9 needs 65 MiB, zstd --long 128 */
 
 /* ---------------------------------------------------------------- confinement */
 
-/* A container may deny a step even to root, or know no other user. */
+/* A container may deny a step even to root, or have no other user mapped. */
 static void where_allowed(int result, const char *step)
 {
     if (result != 0 && errno != EPERM && errno != EINVAL && errno != ENOSPC) err(1, "%s", step);
@@ -84,7 +84,7 @@ static void drop_capabilities(void)
         err(1, "prctl");
 }
 
-/* Landlock needs no privilege. Its first version would forbid hard links between folders. */
+/* Landlock needs no privilege. Its first version would forbid hard links between directories. */
 static void restrict_files(void)
 {
     if (syscall(SYS_landlock_create_ruleset, NULL, 0L, LANDLOCK_CREATE_RULESET_VERSION) < 2) return;
@@ -101,9 +101,9 @@ static void restrict_files(void)
     close((int)rules);
 }
 
-/* Confines this process to its working directory, as far as its rights and the kernel allow, and
- * limits its memory. If it was root, that directory is given to nobody, whom it becomes.
- * Exits with a message if a step fails that should work. */
+/* Confines this process to its working directory, as far as its privileges and the kernel allow,
+ * and limits its memory. If it runs as root, it changes the directory's owner and its own user to
+ * `nobody`. Exits with a message if a step fails unexpectedly. */
 static void confine(void)
 {
     pid_t agent = getppid();
@@ -111,7 +111,7 @@ static void confine(void)
     if (geteuid() == 0) leave_root();
     drop_capabilities();
     restrict_files();
-    lower_limit(RLIMIT_NPROC, 0); /* nothing of it lives on while the agent inspects the files */
+    lower_limit(RLIMIT_NPROC, 0); /* no subprocess can run while the agent inspects the files */
     /* After the change of user, which resets it. */
     if (prctl(PR_SET_PDEATHSIG, (long)SIGKILL) != 0 || getppid() != agent)
         errx(1, "the agent has exited");
@@ -125,7 +125,7 @@ struct unpacking {
     uint64_t bytes, bytes_max, reserve_bytes;
 };
 
-/* _exit, here and in main: the handlers of exit may look for files that are out of reach now. */
+/* Uses _exit, as main does, because exit handlers may need files that are no longer accessible. */
 __attribute__((format(printf, 2, 3))) static _Noreturn void fail(int code, const char *format, ...)
 {
     va_list arguments;
@@ -153,14 +153,15 @@ static void count_bytes(struct unpacking *unpacking, uint64_t more)
     unpacking->bytes += more;
 }
 
-/* Before each write, because others write too. The archive lies on the same disk. */
+/* Called before each write, because other processes use the disk too. The archive is on the same
+ * disk. */
 static void expect_room(const struct unpacking *unpacking, uint64_t bytes)
 {
     if (!disk_has_room(STDIN_FILENO, bytes + unpacking->reserve_bytes))
         fail(ENOSPC, "%s", strerror(ENOSPC));
 }
 
-/* Where a name of the archive goes. */
+/* Returns the destination path for a name in the archive. */
 static const char *place(struct unpacking *unpacking, const char *name, char path[PATH_MAX])
 {
     if (name == NULL) fail(1, "cannot read the name of an entry");

@@ -9,8 +9,8 @@
 void fence_open(uint64_t lease_ms);
 /* For a message on the lease socket. */
 void fence_set_lease(const struct warden_lease *message);
-/* For one on the agent's main socket, which may have been overtaken: it is ignored after a renewal.
- */
+/* For a message on the agent's main socket. It may be out of date, so it is ignored after a
+ * renewal. */
 void fence_restore_lease(const struct warden_lease *message);
 /* The last message that was accepted; all zero before the first. */
 const struct warden_lease *fence_lease(void);
@@ -27,15 +27,15 @@ void fence_watch(const struct process *process);
 
 /* Stops or kills a live process that ends with the lease, if it is time. */
 void fence_enforce(struct process *process, uint64_t now_ms);
-/* After fence_enforce on all: notifies the agent that the lease has ended, and of what survived
- * that. */
+/* Call after fence_enforce on all processes. Notifies the agent that the lease has expired, and of
+ * the processes that survived it. */
 void fence_on_tick(uint64_t now_ms);
 /* Is the lease so close to its end that this process must be stopping? */
 bool fence_is_due(const struct process *process);
-/* Does an unkillable process live that should have ended with a lease? A new lease does not change
- * that: the name may run elsewhere by now. */
+/* Whether an unkillable process has outlived a lease. A new lease does not change that, because the
+ * child may be running elsewhere by now. */
 bool fence_has_unkillable(void);
-/* Does any process live that ends with the lease? */
+/* Whether any running process must stop when the lease expires. */
 bool fence_is_needed(void);
 
 #endif

@@ -7,11 +7,11 @@
 #include <stddef.h>
 
 enum files_opened { FILES_OPEN, FILES_LOCKED, FILES_FAILED };
-/* Makes the directory if it is missing, locks it for as long as this process lives, and writes the
- * pid file (NULL: warden.pid in the directory). LOCKED: another warden lives there. Reasons are
- * logged. */
+/* Creates the directory if it is missing, locks it for the lifetime of this process, and writes the
+ * pid file (NULL: warden.pid in the directory). Returns FILES_LOCKED if another warden uses the
+ * directory. Failures are logged. */
 enum files_opened files_open(const char *directory, const char *pid_file);
-/* An id for the directory, where none was given: 12 hexadecimal digits and a zero. */
+/* The default id of the directory: 12 hexadecimal digits and a NUL. */
 void files_directory_id(char id[static 13]);
 /* A non-blocking stream socket that listens at `name` in the directory, for its owner alone. -1
  * with errno. */

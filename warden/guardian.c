@@ -19,14 +19,14 @@
 #include <unistd.h>
 
 #define NAME "brood-guardian"
-#define LIVED_MS 1000 /* the least time between two starts */
+#define LIVED_MS 1000 /* the minimum time between two starts */
 /* Number and interval of the pings to a warden whose lease has ended. */
 #define PINGS_MAX 5
 #define PING_MS 1000
 
 static struct {
     char **arguments;
-    pid_t pid; /* 0: none lives */
+    pid_t pid; /* 0: not running */
     uint64_t started_ms, restart_ms;
 } guardian = {.restart_ms = NEVER_MS};
 
@@ -123,7 +123,7 @@ static void on_deadline(const int descriptors[static KEPT], uint64_t *handled_ms
     timerfd_settime(descriptors[KEPT_TIMER], TFD_TIMER_ABSTIME, &when, NULL);
 }
 
-/* Until the warden has ended. */
+/* Returns when the warden has exited. */
 static void watch_warden(const int descriptors[static KEPT])
 {
     uint64_t handled_ms = 0, ignored;
@@ -169,7 +169,8 @@ static _Noreturn void guard(pid_t warden)
     log_open();
     memory_lock();
     if (!gone) watch_warden(descriptors);
-    /* ENODEV after a clean leave, or when the next warden was here already: nothing is left. */
+    /* ENODEV means that nothing is left: the warden left cleanly, or its successor has cleaned
+     * up. */
     if (write(descriptors[KEPT_KILL], "1", 1) == 1)
         log_error("warden %d has died; killed its children and all their processes", warden);
     else if (errno != ENODEV)

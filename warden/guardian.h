@@ -16,15 +16,15 @@
 
 /* `arguments` is main's argv, which the guardian overwrites with its name. */
 void guardian_open(char **arguments);
-/* At that time (CLOCK_BOOTTIME) all that is fenced is killed, if anything is left; later ones
- * replace it. */
+/* At that time (CLOCK_BOOTTIME), any remaining process that ends with the lease is killed. A later
+ * call replaces the deadline. */
 void guardian_set_deadline(uint64_t deadline_ms);
 /* The warden's heartbeat: call it at each turn of the loop. */
 void guardian_note_turn(void);
-/* Ends it and waits for that. */
+/* Kills the guardian and waits for it to exit. */
 void guardian_close(void);
-/* Whether `pid` was the guardian that has been reaped; then another one is started, after a while
- * when it did not live long. */
+/* Returns whether the reaped `pid` was the guardian. If so, starts another, after a delay if the
+ * previous one exited quickly. */
 bool guardian_on_end(pid_t pid);
 void guardian_on_tick(uint64_t now_ms);
 

@@ -1,5 +1,5 @@
-/* lease_clock.h — the arithmetic of the lease: until when what may not outlive it runs.
- * Pure: the time comes in. All in milliseconds of CLOCK_BOOTTIME.
+/* lease_clock.h — the arithmetic of the lease: when to stop and kill the fenced children. Pure: the
+ * caller passes the time. All in milliseconds of CLOCK_BOOTTIME.
  *
  *   now ───────── stop ─────────── kill ──── end
  *                  │<─min(shutdown,►│<─T/10─►│
@@ -29,7 +29,8 @@ uint64_t lease_clock_kill_ms(const struct lease_clock *lease);
 /* When a process that was killed at `killed_ms` and still lives counts as unkillable: at the end of
  * the lease, or later if the kill was late, as after a suspend. */
 uint64_t lease_clock_unkillable_ms(const struct lease_clock *lease, uint64_t killed_ms);
-/* When the guardian kills it, should the warden not have done so: halfway from there to the end. */
+/* When the guardian kills the children if the warden has not: halfway between the kill time and the
+ * end of the lease. */
 uint64_t lease_clock_guard_ms(const struct lease_clock *lease);
 /* The timeout of the machine's watchdog, in seconds, for leases of that length. */
 int lease_clock_watchdog_s(uint64_t lease_ms);

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define RETRY_MS 10 /* after ETOOMANYREFS: no event tells when that is over */
+#define RETRY_MS 10 /* after ETOOMANYREFS, whose end no event signals */
 
 /* What a new agent receives, in this order. */
 enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };

@@ -22,17 +22,17 @@ void link_notify_watchdog(const struct warden_watchdog *state);
 
 /* Has the agent read all that it was sent? False when there is none. */
 bool link_is_read(void);
-/* Sends something that it can read. */
+/* Sends a ping, to test whether the agent reads its socket. */
 void link_ping(void);
 
-/* Sends what is marked, as far as the socket takes it. */
+/* Sends unsent messages until the socket is full. */
 void link_flush(void);
 /* While sending is blocked the warden does not receive, which bounds what it must remember. */
 bool link_is_blocked(void);
 
 enum link_received { LINK_MESSAGE, LINK_NOTHING, LINK_GONE };
-/* The next message, whole: *message and *size are set, and good until the next call. One that is
- * larger than any may be has a *size above WARDEN_MESSAGE_SIZE_MAX. */
+/* Receives one complete message. *message and *size are valid until the next call. For an oversized
+ * message, *size exceeds WARDEN_MESSAGE_SIZE_MAX. */
 enum link_received link_receive(void **message, size_t *size);
 
 #endif

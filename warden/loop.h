@@ -36,10 +36,10 @@ static inline uint32_t loop_slot_of(const struct epoll_event *event)
     return (uint32_t)event->data.u64;
 }
 
-/* Makes SOURCE_TIMER come at `time_ms` (CLOCK_BOOTTIME) or before: the earliest request since
+/* Makes SOURCE_TIMER fire at `time_ms` (CLOCK_BOOTTIME) or earlier: the earliest request since
  * loop_timer_fired applies. */
 void loop_wake_at(uint64_t time_ms);
-/* The timer has come: forgets the requested time. */
+/* Call when the timer has fired. Clears the requested time. */
 void loop_timer_fired(void);
 
 #endif

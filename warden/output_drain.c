@@ -22,9 +22,9 @@
 static int nowhere = -1;
 static uint64_t read_ms; /* when the agent was last seen to read */
 static uint64_t ping_ms; /* when it is pinged next */
-static bool silent;      /* nobody reads … */
-static bool loses;       /* … and that costs output */
-static pid_t drainer;    /* 0: none lives */
+static bool silent;      /* no agent is reading */
+static bool loses;       /* output was discarded during this silence */
+static pid_t drainer;    /* 0: not running */
 static bool has_emptied; /* until then the pages of `lost` are left untouched */
 
 /* What warden and emptier share. */

@@ -11,7 +11,7 @@
 
 /* False with errno. */
 bool output_open(void);
-/* To be called whenever the timer comes. */
+/* Call whenever the timer fires. */
 void output_on_tick(uint64_t now_ms);
 /* Was the reaped `pid` the emptier? */
 bool output_on_end(pid_t pid);

@@ -76,7 +76,7 @@ void process_fail(struct process *process, enum warden_step step, int error)
     link_notify(process, UNSENT_NOT_STARTED);
 }
 
-/* Nothing of it lives. */
+/* All of its processes have exited. */
 static void become_ended(struct process *process)
 {
     warden_assert(process->state == PROCESS_EXITED && live_count > 0);
@@ -166,7 +166,7 @@ bool process_on_end(pid_t pid, int code, int signal)
     return true;
 }
 
-/* The read ends are kept until all was read: by the agent, which has copies of them. */
+/* The read ends are kept until the agent, which has copies of them, has read all output. */
 static void close_drained(struct process *process)
 {
     if (output_waits(process)) {

@@ -29,7 +29,7 @@ void process_report_unkillable(struct process *process);
 unsigned process_live_count(void);
 /* Closes all its descriptors. */
 void process_close(struct process *process);
-/* Closes one, unless it is -1, which it becomes. */
+/* Closes the descriptor unless it is -1, and sets it to -1. */
 void process_close_one(int *descriptor);
 
 #endif

@@ -13,7 +13,7 @@ enum process_state {
     PROCESS_STARTING, /* cloned; whether exec happens is not known yet */
     PROCESS_RUNNING,
     PROCESS_EXITED, /* its main process is gone, its cgroup not yet empty */
-    PROCESS_ENDED,  /* nothing of it lives; remembered for the agent */
+    PROCESS_ENDED,  /* all processes have exited; kept for the agent */
 };
 
 /* Messages not yet sent to the agent: bits of `process.unsent`. */
@@ -55,12 +55,12 @@ struct process {
     int channel;                     /* our end, until its main process has ended */
     int outcome;                     /* read end: struct spawn_outcome, or EOF on exec */
     int events;                      /* cgroup.events, while waiting for the cgroup to empty */
-    uint8_t given[4];                /* its own ends until it has unshared our descriptors, or 0 */
-    uint8_t state;                   /* enum process_state */
-    uint8_t unsent;                  /* enum process_message */
-    bool ends_with_lease : 1;        /* its policy */
-    bool fenced : 1;                 /* it was stopped or killed because the lease ended */
-    bool outlived_lease : 1;         /* it should have ended with a lease, and lived at its end */
+    uint8_t given[4];         /* the child's pipe ends, until it has unshared descriptors; or 0 */
+    uint8_t state;            /* enum process_state */
+    uint8_t unsent;           /* enum process_message */
+    bool ends_with_lease : 1; /* its policy */
+    bool fenced : 1;          /* it was stopped or killed because the lease ended */
+    bool outlived_lease : 1;  /* it should have ended with a lease, and lived at its end */
     bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;
     bool is_runner : 1;               /* its main process is a runner */
     bool rest_signalled : 1;          /* the other processes got the stop signal too */
@@ -84,7 +84,7 @@ static inline bool process_is_live(const struct process *process)
  * `evict` on the entry that ended first and reuses it. NULL if all entries are live. */
 struct process *table_add(const struct warden_identity *identity,
                           void (*evict)(struct process *process));
-/* Gives the place back. */
+/* Frees the slot. */
 void table_remove(struct process *process);
 /* For table_find_pid, until table_unset_pid. */
 void table_set_pid(struct process *process, pid_t pid);

@@ -67,24 +67,24 @@ enum warden_message_kind {
                          * warden are gone */
     WARDEN_STARTED,     /* struct warden_started + descriptors as above: exec has happened */
     WARDEN_NOT_STARTED, /* struct warden_not_started */
-    WARDEN_EXITED,      /* struct warden_exited: the main process has ended; what it has left is
-                         * asked to end as well */
-    WARDEN_EMPTY,  /* struct warden_exited: nothing of it lives any more. Always the last one */
-    WARDEN_FENCED, /* struct warden_header: the lease has ended (less its margin); what may not
-                    * outlive it is being killed */
+    WARDEN_EXITED, /* struct warden_exited: the main process has ended; its remaining processes are
+                      being stopped */
+    WARDEN_EMPTY,  /* struct warden_exited: no process is left. Always the last message */
+    WARDEN_FENCED, /* struct warden_header: the lease has ended (less its margin); the fenced
+                      children are being killed */
     /* agent → warden */
     WARDEN_FORGET, /* struct warden_forget: the end of this child has been dealt with */
     /* warden → agent */
     WARDEN_UNKILLABLE, /* struct warden_unkillable: it was killed, or its lease has ended, and it
-                        * lives on: stuck in the kernel. EMPTY may follow still */
+                        * is stuck in the kernel. EMPTY may still follow */
     WARDEN_NOTIFY,     /* struct warden_notify + the socket of its notifications (SCM_RIGHTS): after
-                        * STARTED,     and after READY for those that were there before this agent */
+                        * STARTED, or after READY for children older than this agent */
     /* agent → warden */
     WARDEN_SERVING, /* struct warden_header: the agent has all that it needs. A service manager
                      * is notified by the warden, its main process */
     /* warden → agent */
     WARDEN_PING, /* struct warden_header: no response; the warden watches whether it is read */
-    WARDEN_LOST, /* struct warden_lost: nobody read the output of this child, and it was full */
+    WARDEN_LOST, /* struct warden_lost: unread output of this child was discarded */
     /* agent → warden */
     WARDEN_HANGING, /* struct warden_header: the agent's main loop hangs: kill and restart it */
     WARDEN_START_RUNNER,   /* as WARDEN_START, and a uint32_t behind the strings: the milliseconds
@@ -106,11 +106,11 @@ enum runner_request {
     RUNNER_RELOAD,    /* run the reload commands, once for each `value` */
     RUNNER_STOP,      /* with the signal `value` */
     RUNNER_LAST_CALL, /* the other processes are to get that signal too */
-    RUNNER_KILL,      /* the time to stop is over */
+    RUNNER_KILL,      /* the stop timeout has expired */
     RUNNER_REQUESTS
 };
 
-/* What a child may use up. */
+/* The resources that can be limited. */
 enum warden_resource { WARDEN_MEMORY, WARDEN_CPU, WARDEN_PIDS, WARDEN_RESOURCES };
 /* The mechanism that enforces a limit. */
 enum warden_force {
@@ -124,7 +124,7 @@ enum warden_force {
 enum warden_oom {
     WARDEN_OOM_NONE,
     WARDEN_OOM_LIMIT,   /* its own limit was reached */
-    WARDEN_OOM_MACHINE, /* it was not: the machine, or a cgroup above it, had none left */
+    WARDEN_OOM_MACHINE, /* the machine, or a parent cgroup, ran out of memory */
 };
 
 struct warden_header {
@@ -261,7 +261,7 @@ struct warden_child {
     int32_t pid;        /* of the main process, also when it has ended */
     uint32_t exec_done; /* 0: exec has not happened: STARTED or NOT_STARTED follows after READY */
     uint32_t stopping;
-    uint32_t ended; /* 1: its main process lives no more: EXITED and EMPTY follow after READY */
+    uint32_t ended; /* 1: the main process has exited; EXITED and EMPTY follow after READY */
     uint64_t started_ms;
     uint8_t limits[WARDEN_RESOURCES + 1]; /* enum warden_force; the last one is 0 */
     uint32_t reserved;
@@ -285,9 +285,9 @@ enum warden_step {
     WARDEN_STEP_TABLE,  /* ENOSPC: full; EEXIST: another one of that name lives; ESHUTDOWN: leaving
                          */
     WARDEN_STEP_NOTIFY, /* the socket of its notifications */
-    WARDEN_STEP_LEASE,  /* the lease is over, or about to end */
+    WARDEN_STEP_LEASE,  /* the lease has expired, or is about to */
 };
-/* Nothing of it lives; no WARDEN_EMPTY follows. */
+/* No process is left, and no WARDEN_EMPTY follows. */
 struct warden_not_started {
     struct warden_header header;
     struct warden_identity identity;
@@ -303,9 +303,9 @@ struct warden_exited {
     uint32_t fenced;  /* 1: stopped or killed because the lease ended */
     uint32_t stopped; /* 1: a WARDEN_STOP had been received */
     uint64_t ended_ms;
-    uint32_t oom;  /* enum warden_oom, of any process of it */
-    uint32_t late; /* 1: it did not end within `limit_ms` after it was asked to, and was killed */
-    int64_t limit_ms;                  /* including later changes of the limit */
+    uint32_t oom;     /* enum warden_oom, of any process of it */
+    uint32_t late;    /* 1: it did not exit within `limit_ms` of the stop signal, and was killed */
+    int64_t limit_ms; /* including later changes of the limit */
     int32_t sent_signal;               /* the stop signal that was sent, or 0 */
     uint32_t left;                     /* how many processes lived when the main one had ended */
     char left_names[WARDEN_LEFT_SIZE]; /* their names; if late, of those killed */
@@ -317,7 +317,7 @@ struct warden_exited {
 /* For processes left by a clean exit, if shutdown_ms is unlimited. */
 #define REST_MAX_MS 30000
 
-/* The time to stop for the processes that are left when the main one has ended unasked. */
+/* The stop timeout for the processes that remain after the main process has exited on its own. */
 static inline int64_t warden_rest_ms(int64_t shutdown_ms, int code)
 {
     if (code != 0 && (shutdown_ms < 0 || shutdown_ms > REST_AFTER_CRASH_MS))

@@ -18,7 +18,7 @@ struct request_strings {
 
 /* Whether the `size` bytes of `message` (aligned to 8) are one whole well-formed message that an
  * agent may send. The `strings` of a start are set and point into the message. NULL: it is well
- * formed; otherwise a sentence that says what is wrong. */
+ * formed; otherwise a message that says what is wrong. */
 const char *request_check(void *message, size_t size, struct request_strings *strings);
 /* A name of model/spec/spec.h: safe as the name of a directory too. */
 bool request_name_is_good(const char name[static WARDEN_NAME_SIZE]);

@@ -119,7 +119,7 @@ static int raised(int descriptor)
     return high;
 }
 
-/* What a start needs until it is done; all -1 at first. */
+/* The descriptors that a start needs until it is complete; initially all -1. */
 struct pipes {
     int output[2], error[2], outcome[2];
     int channel[2]; /* ours, the child's */

@@ -84,7 +84,7 @@ void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t k
     if (process->end->kill_ms != NEVER_MS) loop_wake_at(last_call_ms(process));
 }
 
-/* By its own signal. */
+/* Stops the process with its configured stop signal. */
 static void stop_within(struct process *process, int64_t limit_ms)
 {
     if (limit_ms == 0) {

@@ -13,10 +13,9 @@ void stop_child(const struct warden_stop *message);
 void stop_rest(struct process *process);
 void stop_signal(const struct warden_signal *message);
 void stop_forward_runner_request(const struct warden_runner_request *message);
-/* Asks all that have not been asked yet to end, by their own signals and within their own
- * times. */
+/* Stops all children that are not stopping yet, each with its own signal and timeout. */
 void stop_all(void);
-/* Does what is due. */
+/* Handles the deadlines that have passed. */
 void stop_on_tick(uint64_t now_ms);
 
 #endif

@@ -250,9 +250,9 @@ static void reset_hidden_signal(int number)
     syscall(SYS_rt_sigaction, number, usual, NULL, 8 /* bytes of a signal set */);
 }
 
-/* All but crashes are blocked, and none is ignored. The trace's crash handlers only pass the signal
- * on in a child, and end with its exec: so a child has nothing to undo but the mask. A SIGHUP that
- * our starter ignored (nohup) stays without effect. */
+/* Blocks all signals except those for crashes, and ignores none. In a child, the trace's crash
+ * handlers only re-raise the signal and are reset by exec, so a child only needs to restore the
+ * mask. If SIGHUP was ignored at startup (nohup), it has no effect. */
 static bool open_signals(void)
 {
     struct sigaction hangup, usual = {.sa_handler = SIG_DFL};
@@ -369,7 +369,7 @@ static bool read_options(struct options *options, char **argv)
                 options->lease_ms > LEASE_CLOCK_MAX_MS) {
                 return false;
             }
-        } else if (strcmp(argv[i], "--name") != 0) { /* a name is only for those who read ps */
+        } else if (strcmp(argv[i], "--name") != 0) { /* the name is only shown by ps */
             return false;
         }
     }
@@ -399,8 +399,8 @@ static void on_wait_for_leftovers(bool has_fenced)
     watchdog_on_tick(clock_boot_ms(), has_fenced);
 }
 
-/* Nothing may be started before what a former warden left behind is gone, here or where that one
- * had its cgroups. */
+/* Nothing may be started until the processes of a previous warden are gone, both from our cgroup
+ * and from the one that it used. */
 static bool open_cgroups(const struct options *options)
 {
     char id[13], former[WARDEN_CGROUP_SIZE];

@@ -13,7 +13,7 @@
 
 static struct {
     int device;     /* -1: there is none */
-    int timeout_s;  /* in force; 0: the file is not a watchdog */
+    int timeout_s;  /* the current one; 0: the file is not a watchdog */
     int original_s; /* the timeout that it had when it was opened */
     int wanted_s;   /* the last one requested */
     uint64_t next_ms;

@@ -23,7 +23,7 @@
 
 static struct {
     char *const *arguments;
-    pid_t pid; /* 0: none lives */
+    pid_t pid; /* 0: not running */
     unsigned starts;
     uint64_t started_ms, restart_ms;
     uint64_t delay_ms;
@@ -37,7 +37,7 @@ static struct {
 
 static int lease_socket = -1;
 
-/* Takes `descriptor` over: a new agent is there. */
+/* Takes ownership of a new agent's lease socket. */
 static void open_lease_socket(int descriptor)
 {
     lease_socket = descriptor;
@@ -114,7 +114,7 @@ static void run_kept(int kept)
 static _Noreturn void run(int socket, int lease)
 {
     setsid();
-    /* Either may be in the other's place. */
+    /* Each descriptor may currently have the other's target number. */
     int moved = fcntl(socket, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
     int lease_moved = fcntl(lease, F_DUPFD_CLOEXEC, WARDEN_LEASE_FD + 1);
     int kept_moved = fcntl(worker.kept, F_DUPFD_CLOEXEC, KEPT_FD + 1);

@@ -1,6 +1,6 @@
 /* worker.h — the agent's process: started, and started again when it dies.
  *
- * The warden holds the program of the last agent that worked open, and restarts that one. So a
+ * The warden keeps the executable of the last working agent open, and restarts that. So a
  * broken or missing file does no harm, and only a reload (reload.h) changes the program. If an
  * agent ends before it serves, the next start tries the other program. */
 #ifndef BROOD_WARDEN_WORKER_H

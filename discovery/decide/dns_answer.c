@@ -22,7 +22,7 @@ struct response {
     const struct dns_sources *sources;
     ldns_pkt *packet;
     size_t size_max;
-    const ldns_rdf *owner; /* as the question spells it */
+    const ldns_rdf *owner; /* as spelled in the question */
     ldns_rr_type type;
     bool is_incomplete; /* something that belongs in the answer is not known */
     bool should_wait;   /* and it may be known soon */
@@ -116,7 +116,7 @@ static struct subject read_subject(char *text)
     return subject;
 }
 
-/* The first of these that exists is meant. The suffixes come first because the targets of SRV
+/* The first interpretation that exists wins. The suffixes come first because the targets of SRV
  * records rely on them; the last two rows also find a name such as "user.name". */
 static const struct {
     const char *suffix;
@@ -200,7 +200,7 @@ static void collect(struct response *response, struct address_set *set, const ch
 
 /* ---------------------------------------------------------------- answers */
 
-/* `label` NULL: its only port. */
+/* If `label` is NULL, the member's only port is used. */
 static void add_service(struct response *response, const Brood__Name *member, const char *label)
 {
     if (label == NULL && member->n_ports == 1) label = member->ports[0]->key;
@@ -324,8 +324,8 @@ static void keep_first(ldns_rr_list *records, size_t count)
         ldns_rr_free(ldns_rr_list_pop_rr(records));
 }
 
-/* The additional records go first, which is no truncation (RFC 2181, section 9). Then as many
- * answers stay as fit, for clients that never try TCP. */
+/* Drops the additional records first, which does not count as truncation (RFC 2181, section 9).
+ * Then keeps as many answers as fit, for clients that never retry over TCP. */
 static void trim_to_limit(struct response *response)
 {
     ldns_pkt *packet = response->packet;

@@ -18,9 +18,9 @@ struct members {
         MEMBERS_UNKNOWN, /* no server has responded yet */
         MEMBERS_DENIED,  /* the token may not read them */
         MEMBERS_ABSENT,  /* there is no such name or group */
-        MEMBERS_FOUND,   /* there is, though perhaps nobody is ready */
+        MEMBERS_FOUND,   /* it exists, but may have no ready member */
     } outcome;
-    /* Those who are ready, sorted by name. Each has a name and an address. */
+    /* The ready members, sorted by name. Each has a name and an address. */
     Brood__Name *const *ready;
     size_t count;
     /* If the name is that of a child that is stopping: that child, with its address. Or NULL. */

@@ -3,7 +3,7 @@
 #include "model/limits.h"
 #include "model/spec/spec.h"
 
-#define SAFE_MARKS "._-:/@+=,[]" /* with letters and digits, one word in any configuration file */
+#define SAFE_MARKS "._-:/@+=,[]" /* like letters and digits, safe in any configuration file */
 
 /* {{#members}} is within the body of {{#services}}. All other sections are at the top level. */
 enum section_kind { SECTION_NAME, SECTION_GROUP, SECTION_SERVICES, SECTION_MEMBERS, SECTION_TOP };
@@ -21,7 +21,7 @@ struct section {
 
 struct piece {
     enum { TEXT, FIELD, SECTION } kind;
-    char *text;     /* itself, or the field's name */
+    char *text;     /* the literal text, or the field's name */
     char *fallback; /* FIELD: for a member without it; NULL: none */
     struct section *section;
 };
@@ -234,7 +234,7 @@ void template_free(struct text_template *parsed)
 
 /* ---------------------------------------------------------------- rendering */
 
-/* For g_free; NULL: it has none, or an empty one. */
+/* Returns the value for g_free, or NULL if it is missing or empty. */
 static char *value_of(const Brood__Name *member, const char *field)
 {
     if (strcmp(field, "name") == 0) return g_strdup(member->name);
@@ -256,7 +256,7 @@ static char *value_of(const Brood__Name *member, const char *field)
     return NULL;
 }
 
-/* Whoever may write one spec must not write directives into a file that root reads. */
+/* Prevents the author of a spec from injecting directives into a file that root reads. */
 static bool is_word(const char *value)
 {
     for (const char *at = value; *at != '\0'; at++)
@@ -281,7 +281,7 @@ static struct members look_up(struct renderer *renderer, enum members_of kind, c
 {
     g_hash_table_add(renderer->looked_up,
                      g_strdup_printf("%d %s", (int)kind, name != NULL ? name : ""));
-    /* Any more would evict each other, and never be known all at once. */
+    /* More watches would evict each other, so they would never all be known at once. */
     renderer->too_many |= g_hash_table_size(renderer->looked_up) > LIMIT_WATCHES;
     if (renderer->too_many) return (struct members){.outcome = MEMBERS_UNKNOWN};
     return renderer->source->find(kind, name, renderer->source->data);

@@ -113,7 +113,7 @@ bool cgroup_kill_fenced(int directory)
 
 /* ---- the base ---- */
 
-/* False: `interrupt` became readable before nothing lived in it any more. */
+/* Returns false if `interrupt` became readable before the cgroup was empty. */
 static bool kill_and_wait(const char *path, int watch, int interrupt, cgroup_wait_hook *on_wait)
 {
     char file[WARDEN_CGROUP_SIZE + 32];
@@ -159,8 +159,8 @@ bool cgroup_clear(const char *path, int interrupt, cgroup_wait_hook *on_wait)
     return !interrupted;
 }
 
-/* Whether a process can be started in this cgroup; false with errno, ECHILD: it was, but did not
- * live. */
+/* Whether a process can be started in this cgroup. Sets errno on failure; ECHILD means that the
+ * process was started but did not exit normally. */
 static bool start_probe(int directory)
 {
     bool shared = false;

@@ -48,9 +48,9 @@ bool cgroup_kill_fenced(int directory);
 int cgroup_make(const struct process *process);
 /* A descriptor of it, or -1 with errno. */
 int cgroup_open_directory(const struct process *process);
-/* Kills all that is in it. */
+/* Kills all processes in the cgroup. */
 void cgroup_kill(const struct process *process);
-/* Whether it could be removed, which proves that nothing of it lives. */
+/* Returns whether the cgroup could be removed, which proves that none of its processes is left. */
 bool cgroup_remove(const struct process *process);
 /* A descriptor that reports EPOLLPRI when the population changes, or -1 with errno. */
 int cgroup_watch(const struct process *process);

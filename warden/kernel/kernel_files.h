@@ -30,8 +30,8 @@ bool lines_open(struct lines *lines, int at, const char *path);
 bool lines_next(struct lines *lines, char *line, size_t size);
 void lines_close(struct lines *lines);
 
-/* Copies a field of a line, counted from 0 and separated by spaces. False if it is missing or too
- * long. sscanf would add a tenth to the warden, all of which is locked in memory. */
+/* Copies a space-separated field of a line, counted from 0. Returns false if it is missing or too
+ * long. sscanf would add a tenth to the warden's size, all of which is locked in memory. */
 bool line_field(const char *line, unsigned number, char *field, size_t size);
 /* Is `word` in a list that is separated by commas or white space? */
 bool line_lists(const char *list, const char *word);

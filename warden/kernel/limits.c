@@ -135,7 +135,8 @@ static bool set_cgroup2(enum warden_resource resource, uint64_t limit, int cgrou
     switch (resource) {
     case WARDEN_MEMORY:
         if (!write_number(cgroup, "memory.max", limit)) return false;
-        /* Kernels without these have no swap, or kill one process of it rather than all. */
+        /* These may be missing: the kernel then has no swap, or kills one process rather than
+         * all. */
         kernel_file_write(cgroup, "memory.swap.max", "0");
         kernel_file_write(cgroup, "memory.oom.group", "1");
         return true;
@@ -160,7 +161,7 @@ static bool set_cgroup1(enum warden_resource resource, uint64_t limit,
         place_of(place, resource, identity, "/memory.limit_in_bytes");
         if (!write_number(AT_FDCWD, place, limit)) return false;
         place_of(place, resource, identity, "/memory.memsw.limit_in_bytes");
-        write_number(AT_FDCWD, place, limit); /* where swap is counted: none */
+        write_number(AT_FDCWD, place, limit); /* allow no swap, if swap is accounted */
         return true;
     case WARDEN_CPU:
         place_of(place, resource, identity, "/cpu.cfs_period_us");

@@ -20,7 +20,7 @@ bool limits_prepare(struct process *process, const struct warden_start *start, i
 bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES]);
 /* Did the OOM killer hit any of its processes? Call it before its cgroups are removed. */
 enum warden_oom limits_find_oom(const struct process *process);
-/* Once nothing of it lives. */
+/* Call once all of its processes have exited. */
 void limits_remove(struct process *process);
 
 #endif

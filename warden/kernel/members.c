@@ -32,7 +32,7 @@ static bool visit_below(int at, const char *name, void *depth)
     return true;
 }
 
-/* Takes `directory` over. */
+/* Takes ownership of `directory`. */
 static void add_cgroup(int directory, unsigned depth)
 {
     struct lines lines;

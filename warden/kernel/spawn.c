@@ -91,7 +91,8 @@ static bool set_open_files(const struct warden_start *start)
     if (start->has_nofile) {
         limit.rlim_cur = limit.rlim_max = start->nofile;
     } else {
-        /* Warden and agent raise theirs for the pipes of all; that is not for the children. */
+        /* The warden and the agent raise their own limit for all the pipes. Children must not
+         * inherit that. */
         if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return false;
         limit.rlim_cur = limit.rlim_max < NOFILE_DEFAULT ? limit.rlim_max : NOFILE_DEFAULT;
     }
@@ -158,7 +159,8 @@ static bool is_plain_script(const char *path)
            !(size >= 2 && (memcmp(head, "#!", 2) == 0 || memcmp(head, "\177E", 2) == 0));
 }
 
-/* A script without #! is for the shell, as execvp has it. A binary for another machine is not. */
+/* A script without #! is run by the shell, as in execvp. A binary for another architecture is
+ * not. */
 static void exec_file(const char *path, char *const *given, char *const *variables)
 {
     execve(path, given, variables);

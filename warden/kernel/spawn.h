@@ -42,13 +42,14 @@ _Noreturn void spawn_run(const struct spawn *spawn);
  * with `parent`. False with errno and the failed `step`. */
 bool spawn_become(const struct warden_start *start, const char *directory, pid_t parent,
                   enum warden_step *step);
-/* The same from the user on, for a process that has inherited the rest. */
+/* Like spawn_become, but starts at the change of user, for a process that has inherited the
+ * rest. */
 bool spawn_become_user(const struct warden_start *start, const char *directory, pid_t parent,
                        enum warden_step *step);
 
 /* `arguments` (at most LIMIT_EXEC_STRINGS) and `variables` end with NULL. A name without a slash is
  * looked for in the PATH of `variables`, and a text file without #! is run by the shell. Returns
- * only when no exec succeeded; errno is that of the file that came nearest to it. */
+ * only when no exec succeeded; errno is that of the file that came closest to being executed. */
 void spawn_exec(char *const *arguments, char *const *variables);
 
 #endif
