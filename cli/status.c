@@ -31,9 +31,13 @@ static void add_note(cJSON *status, const char *format, ...)
 /* The follower that raised this alarm about itself; 0 if the leader raised it. */
 static uint64_t follower_of(const struct status_known *known, const cJSON *alarm)
 {
-    if (!json_is(alarm, "subject_type", "server") || json_is(alarm, "code", "server_unreachable"))
-        return 0;
+    if (!json_is(alarm, "subject_type", "server")) return 0;
     uint64_t id = g_ascii_strtoull(json_string_or_empty(alarm, "subject"), NULL, 10);
+    /* The leader also raises alarms about followers, which these do not know of. */
+    for (size_t i = 0; i < known->cluster->n_alarms; i++) {
+        const Brood__Alarm *of_leader = known->cluster->alarms[i];
+        if (of_leader->server == id && json_is(alarm, "code", of_leader->code)) return 0;
+    }
     return id != known->cluster->answered_by ? id : 0;
 }
 

@@ -24,7 +24,8 @@ static Brood__Cluster *parse_cluster(const char *text)
 /* "SUBJECT: DETAIL" of each problem, then "note: …", a line each. */
 static char *report_of(const char *problems, const char *nodes, const char *failed_jobs)
 {
-    message_autofree Brood__Cluster *cluster = parse_cluster("{}");
+    message_autofree Brood__Cluster *cluster =
+        parse_cluster("{'alarms':[{'code':'server_unreachable','server':3}]}");
     g_autoptr(cJSON) of_problems = parse(problems), of_nodes = parse(nodes);
     g_autoptr(cJSON) of_jobs = parse(failed_jobs);
     struct status_known known = {
@@ -131,6 +132,21 @@ START_TEST(an_alarm_of_a_follower_is_listed_once)
 }
 END_TEST
 
+START_TEST(an_alarm_of_the_leader_about_a_follower_counts_although_that_reports_none)
+{
+    message_autofree Brood__Cluster *cluster =
+        parse_cluster("{'answered_by':1,'alarms':[{'code':'secrets_key_missing','server':2}]}");
+    message_autofree Brood__Cluster *second = parse_cluster("{'answered_by':2}");
+    g_autoptr(cJSON) listed = parse("{'items':[{'alarm':true,'code':'secrets_key_missing',"
+                                    "'subject_type':'server','subject':'2','detail':'no key'}]}");
+    struct status_server server = {2, second, NULL};
+    g_autoptr(cJSON) status = status_assemble(&(struct status_known){
+        .cluster = cluster, .problems = listed, .servers = &server, .server_count = 1});
+    ck_assert(!json_true(status, "ok"));
+    ck_assert_str_eq(json_string(json_member(status, "problems")->child, "detail"), "no key");
+}
+END_TEST
+
 START_TEST(warnings_are_not_problems_and_are_reported_once)
 {
     message_autofree Brood__Cluster *cluster =
@@ -170,6 +186,8 @@ Suite *status_suite(void)
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
     tcase_add_test(tests, what_another_server_says_of_itself_counts);
     tcase_add_test(tests, an_alarm_of_a_follower_is_listed_once);
+    tcase_add_test(tests,
+                   an_alarm_of_the_leader_about_a_follower_counts_although_that_reports_none);
     tcase_add_test(tests, warnings_are_not_problems_and_are_reported_once);
     tcase_add_test(tests, the_leader_s_alarms_are_not_repeated_as_its_own);
     suite_add_tcase(suite, tests);

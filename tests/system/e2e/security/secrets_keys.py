@@ -158,6 +158,8 @@ def a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(cluster):
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}})
     cluster.apply([SLEEP | NOWHERE | {"name": "api", "count": 1}])
     wait_key_alarms(cluster.server(odd), [("secrets_key_missing", odd)])
+    done = cluster.run("status")
+    expect(done.returncode == 1 and f"server {odd} has no secrets key" in done.stdout, f"{done}")
     wait_until(
         "as a follower it passes the node's request on",
         lambda: "sealed-value" in cluster.get("/v1/agents/n1/assignments", server=odd).text,
