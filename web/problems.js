@@ -126,7 +126,7 @@ const presenters = {
   server_unreachable: ({subject}) => ({title: `Server ${subject} cannot be reached`}),
   supervisor_failed: ({subject}) => ({title: `Supervisor ${subject} has stopped its children`}),
   deployment_paused: ({subject}) => ({
-    title: `Deployment ${subject} has failed and is paused`,
+    title: `Deployment ${subject} is paused and needs attention`,
     action: {kind: 'deployment', deployment: subject, label: 'Show it'}
   }),
   job_failed: ({subject}) => failedJob(subject),

@@ -130,12 +130,21 @@ static bool judge_node(const struct node_record *node, void *data)
     return may_continue(search, node->name, 1);
 }
 
-/* One that an operator has paused, or that awaits promotion, has no failing child. */
+/* A pause is intended if an operator has requested it, or if canaries await their promotion. */
+static bool is_stuck(const struct problem_search *search, const struct deployment *deployment)
+{
+    const Brood__Deployment *head = deployment->head;
+    if (head->state != DEPLOYMENT(PAUSED)) return false;
+    return head->n_failing > 0 ||
+           (!head->awaits_promotion &&
+            deployment_token_has_ended(search->state, deployment, search->now_ms));
+}
+
 static bool judge_deployment(const struct deployment *deployment, void *data)
 {
     struct problem_search *search = data;
     const Brood__Deployment *head = deployment->head;
-    if (head->state != DEPLOYMENT(PAUSED) || head->n_failing == 0 ||
+    if (!is_stuck(search, deployment) ||
         !access_deployment(search->state, search->token, READ, head->create_index, NULL))
         return true;
     Brood__ClusterProblem *problem = add(search, "deployment_paused", "deployment", head->id);

@@ -173,6 +173,8 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
         deployment_edit(state, state_deployment(state, result->deployment));
     switch (command->kind) {
     case REQUEST(PAUSE):
+        /* Only a request ends this pause, and brings its own token. */
+        g_clear_pointer(&deployment->token, g_free);
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), "it was paused on request");
         break;
     case REQUEST(ABORT):

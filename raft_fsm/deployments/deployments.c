@@ -3,6 +3,7 @@
 #include "model/limits.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/workload.h"
+#include "raft_fsm/tokens.h"
 #include <string.h>
 
 /* What a change, a step or a spec costs beside its bytes. No sizeof: all servers must count
@@ -153,6 +154,14 @@ bool deployment_is_active(const struct deployment *deployment)
 bool deployment_is_rollback(const struct deployment *deployment)
 {
     return deployment->head->rolling_back || deployment->head->kind == DEPLOYMENT_KIND(ROLLBACK);
+}
+
+bool deployment_token_has_ended(const struct state *state, const struct deployment *deployment,
+                                uint64_t at_ms)
+{
+    if (deployment->token == NULL) return false;
+    const struct token_record *record = state_token(state, deployment->token);
+    return record == NULL || (record->token->has_expires_at && at_ms >= record->token->expires_at);
 }
 
 char *deployment_id(uint64_t number)

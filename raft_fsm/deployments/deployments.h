@@ -89,6 +89,9 @@ uint64_t deployment_grace_ms(const struct state *state, const struct deployment 
 bool deployment_is_active(const struct deployment *deployment);
 /* Is it a rollback, of itself or of another one? */
 bool deployment_is_rollback(const struct deployment *deployment);
+/* Has the token that it acts for been revoked, or expired by `at_ms` (since 1970)? */
+bool deployment_token_has_ended(const struct state *state, const struct deployment *deployment,
+                                uint64_t at_ms);
 /* "d-17", for g_free; and back, or 0 if it is no id. */
 char *deployment_id(uint64_t number);
 uint64_t deployment_number(const char *id);

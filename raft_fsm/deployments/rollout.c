@@ -457,11 +457,10 @@ static void end_stranded(struct state *state, struct deployment *deployment)
  * admitted in time, even if it is applied a moment after the expiry. */
 static bool keeps_token(struct state *state, struct deployment *deployment, const char *failure)
 {
-    if (deployment->token == NULL || deployment->head->create_index == state->revision) return true;
-    const struct token_record *record = state_token(state, deployment->token);
-    if (record != NULL &&
-        (!record->token->has_expires_at || state->stamp_ms < record->token->expires_at))
+    if (deployment->head->create_index == state->revision ||
+        !deployment_token_has_ended(state, deployment, state->stamp_ms))
         return true;
+    const struct token_record *record = state_token(state, deployment->token);
     g_autofree char *reason =
         g_strdup_printf("%s%sits token %s has %s; resume it or roll it back with another token",
                         failure != NULL ? failure : "", failure != NULL ? "; " : "",

@@ -296,6 +296,25 @@ START_TEST(a_deployment_is_a_problem_if_a_failure_has_paused_it)
 }
 END_TEST
 
+START_TEST(a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it)
+{
+    submit(create_token("{'name':'ci','rules':[{'right':'admin','scope':'all'}]}"));
+    g_autofree char *id = g_strdup_printf("t-%" G_GUINT64_FORMAT, state_revision(state));
+    submit(
+        by_token(id, apply_manifest("{'update':{},'children':[{'name':'a','command':['/bin/a']},"
+                                    "{'name':'b','command':['/bin/a'],'after':{'a':'ready'}}]}")));
+    uint64_t number = state_revision(state);
+    if (_i == 0) submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
+    submit(revoke_token(id));
+    ck_assert_int_eq(state_deployment(state, number)->head->state, DEPLOYMENT(PAUSED));
+    g_autofree char *wanted =
+        g_strdup_printf("deployment/d-%" G_GUINT64_FORMAT "=deployment_paused", number);
+    ck_problems(_i == 0 ? "" : wanted);
+    submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME));
+    ck_problems("");
+}
+END_TEST
+
 static Brood__Command *release_of(const char *program)
 {
     return apply_manifest("{'update':{},'children':[{'name':'web','count':2,'command':['%s']}]}",
@@ -391,6 +410,8 @@ TCase *problem_tests(void)
     tcase_add_test(tests, a_missing_node_names_the_children_that_are_down);
     tcase_add_loop_test(tests, only_a_job_with_a_schedule_is_a_problem_when_it_fails, 0, 2);
     tcase_add_loop_test(tests, a_deployment_is_a_problem_if_a_failure_has_paused_it, 0, 2);
+    tcase_add_loop_test(tests, a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it, 0,
+                        2);
     tcase_add_test(tests, a_service_on_mixed_revisions_is_a_problem_with_a_remedy);
     tcase_add_test(tests, each_alarm_is_one_problem_unless_it_counts_others);
     tcase_add_test(tests, a_token_sees_only_the_children_in_its_scope);
