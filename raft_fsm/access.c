@@ -738,6 +738,19 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
     }
 }
 
+/* A command about nothing that exists, such as an empty manifest, passes every check of a scope. */
+static bool may_propose(const struct state *state, const Brood__Token *token,
+                        const Brood__Command *command, struct fault *fault)
+{
+    Brood__Rule__Right least =
+        command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST ? DEPLOY : OPERATE;
+    struct trial trial = {state, token, fault, NULL};
+    bool allowed = user_may(&trial, command) && (token_allows_anywhere(token, least) ||
+                                                 token_lacks(token, least, "this", NULL, fault));
+    g_clear_pointer(&trial.groups, g_hash_table_unref);
+    return allowed;
+}
+
 /* The node for which a token of this kind may give the command; NULL: none. */
 static const char *node_of(const Brood__Command *command, Brood__Token__Kind kind)
 {
@@ -772,10 +785,7 @@ bool access_command(const struct state *state, const Brood__Command *command, st
     bool depends_on_lifetime = command->kind_case == BROOD__COMMAND__KIND_REVOKE_TOKEN ||
                                command->kind_case == BROOD__COMMAND__KIND_PUT_CLUSTER;
     if (token_allows_all(token, ADMIN) && !depends_on_lifetime) return true;
-    struct trial trial = {state, token, fault, NULL};
-    bool allowed = user_may(&trial, command);
-    g_clear_pointer(&trial.groups, g_hash_table_unref);
-    return allowed;
+    return may_propose(state, token, command, fault);
 }
 
 bool access_is_preview(const struct state *state, const Brood__Command *command)
@@ -802,9 +812,7 @@ bool access_dry_run(const struct state *state, const Brood__Command *command, st
         rule->users = g_renew(char *, rule->users, rule->n_users + 1);
         rule->users[rule->n_users++] = g_strdup("root");
     }
-    struct trial trial = {.state = state, .token = deployer, .fault = fault};
-    bool allowed = user_may(&trial, command);
-    g_clear_pointer(&trial.groups, g_hash_table_unref);
+    bool allowed = may_propose(state, deployer, command, fault);
     if (!allowed && fault != NULL)
         g_strlcat(fault->detail, " (for a dry run, 'read' is enough)", sizeof fault->detail);
     return allowed;
