@@ -1,4 +1,5 @@
 # The control plane's decisions.
+EXTRA_DIST += tests/unit/controlplane/scope_mutants
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/controlplane/test_decisions
 tests_unit_controlplane_test_decisions_SOURCES = \

@@ -12,8 +12,9 @@
 static const char *const own_names[] = {"shop-a",   "shop-b",   "shop-root", "shop-pool",
                                         "shop-was", "shop-new", "shop-set",  "shop-mixed"};
 static const char *const other_names[] = {
-    "ledger", "db",   "report", "vault", "stray",   "web",      "web-0",     "web-2",   "idle",
-    "pay",    "tier", "cache",  "queue", "queue-0", "bank-ext", "shop-fans", "pay.name"};
+    "ledger",   "db",        "report",   "vault", "stray", "web",      "web-0",
+    "web-2",    "idle",      "pay",      "tier",  "cache", "queue",    "queue-0",
+    "bank-ext", "shop-fans", "pay.name", "later", "bin",   "shop-twin"};
 static const char *const groups[] = {"pay",    "web",  "idle",    "tier-0",   "shop-fans",
                                      "ledger", "mail", "queue-0", "bank-ext", "misc"};
 static const char *const supervisors[] = {"shop",      "default",   "bank",     "bank-new",
@@ -47,7 +48,7 @@ static void append_entry(const struct draw *draw, GString *text, const char *sup
 {
     g_string_append_printf(text, "{'name':'%s','supervisor':'%s','command':['%zu'],'user':'%s'",
                            any_name(draw), supervisor, below(draw, 3),
-                           one_in(draw, 12) ? ONE_OF(draw, "bank", "root") : INTRUDER);
+                           one_in(draw, 12) ? ONE_OF(draw, "nobody", "root") : INTRUDER);
     if (one_in(draw, 6))
         g_string_append_printf(text, ",'groups':['" INTRUDER "','%s']", PICK(draw, groups));
     else if (!one_in(draw, 8)) g_string_append(text, ",'groups':['" INTRUDER "']");
@@ -210,6 +211,10 @@ static Brood__Command *random_put_blob(const struct draw *draw)
 static Brood__Command *random_create_token(const struct draw *draw)
 {
     if (one_in(draw, 8)) return create_token("{'name':'n1','kind':'join'}");
+    if (one_in(draw, 8))
+        return create_token(ONE_OF(draw,
+                                   "{'name':'helper','rules':[{'right':'metrics','scope':'all'}]}",
+                                   "{'name':'helper','rules':[{'right':'backup','scope':'all'}]}"));
     const char *name = ONE_OF(draw, "bank", "helper");
     const char *scope =
         ONE_OF(draw, "supervisor:shop", "prefix:shop", "group:shop", "supervisor:bank", "all");

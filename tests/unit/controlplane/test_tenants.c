@@ -1,6 +1,7 @@
 /* Two tenants. "shop" issues random commands with a scoped token, and the leader and the agents act
  * on them. Nothing that belongs to "bank" changes, including what its names resolve to, and "shop"
  * gains no other scope, user or secret. docs/guides/tokens.md has the rules and their exceptions.
+ * scope_mutants shows that these tests fail without any one of the checks in raft_fsm/access.c.
  */
 #include "base/message.h"
 #include "controlplane/decide/due_times.h"
@@ -15,9 +16,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define SEEDS 120 /* for each scope */
+#define SEEDS 250 /* for each scope */
 #define STEPS 60
 #define STEP_MS 500
+#define PASSIVE_STEPS 500
 #define KIND(name) BROOD__COMMAND__KIND_##name
 
 static const char *const scopes[] = {"supervisor:" INTRUDER, "prefix:" INTRUDER, "group:" INTRUDER};
@@ -42,8 +44,9 @@ static const Brood__Command__KindCase reserved_kinds[] = {KIND(REGISTER_NODE),
                                                           KIND(SETTLE_ERA)};
 
 /* What belongs to the victim. */
-static const char *const victim_children[] = {"ledger", "db",    "report", "cache-0", "vault",
-                                              "stray",  "web-0", "web-1",  NULL};
+static const char *const victim_children[] = {"ledger", "db",    "report", "cache-0",
+                                              "vault",  "stray", "web-0",  "web-1",
+                                              "bin-0",  "gate",  "guest",  NULL};
 static const char *const victim_services[] = {"web", "idle", NULL};
 static const char *const victim_groups[] = {"pay",       "tier-0",     "tier-n1", "shop-was.next",
                                             "shop-fans", "mail.group", NULL};
@@ -57,7 +60,7 @@ static struct rollout_timers *rollout_timers;
 static struct name_leases *name_leases;
 static uint64_t now_ms;
 static char *victim, *intruder; /* the ids of their tokens */
-static uint64_t active_rollout;
+static uint64_t active_rollout, handover;
 static uint64_t set_up_revision;
 
 /* ------------------------------------------------------------------ leader and agents */
@@ -175,6 +178,7 @@ static void set_up_victim(void)
     deploy(victim, apply_manifest("{'supervisor':'bank','owner':'ci','children':["
                                   "{'name':'ledger'," BANK ",'groups':['pay','tier-0','shop-fans',"
                                   "'mail.group','tier-n1','shop-was.next']},"
+                                  "{'name':'bin-0'," BANK "},"
                                   "{'name':'db'," BANK ",'placement':{'bind_to_data':true}},"
                                   "{'name':'report'," BANK ",'restart':'temporary',"
                                   "'schedule':{'every_ms':86400000}},"
@@ -183,6 +187,7 @@ static void set_up_victim(void)
     deploy(victim, apply_manifest("{'supervisor':'bank','children':[{'name':'gone'," BANK "}]}"));
     must(victim, child_request("gone", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
     must(victim, put_member("pay", "db", false));
+    must(NULL, put_member("shop-twin", "db", false));
     must(victim, put_name(VICTIM_NAME, "10.0.0.1", 3600000));
     /* These have the intruder's user, so that only their scope protects them. Two are in
      * supervisors that its prefix covers. */
@@ -202,10 +207,30 @@ static void set_up_victim(void)
     ck_assert_ptr_null(state_child(state, VICTIM_PENDING));
 }
 
+#define NOWHERE "'placement':{'require':['a == b']}"
 #define IN_SCOPE "'groups':['shop'],'command':['admin']"
 #define AS_ROOT IN_SCOPE ",'user':'root'"
 #define AS_SHOP IN_SCOPE ",'user':'shop'"
 #define SECRET "'secrets':{'ROOTS':'x'}"
+
+/* Three deployments: one that changes nothing, one that has yet to create a child, and one that has
+ * yet to hand a child over to the intruder, so that its specs are in scope while that child is not.
+ */
+static void set_up_deployments(void)
+{
+    must(victim, apply_manifest("{'supervisor':'bank','children':[]}"));
+    must(victim, apply_manifest("{'supervisor':'bank'," SLOWLY ",'children':["
+                                "{'name':'gate'," BANK "," NOWHERE "},"
+                                "{'name':'later'," BANK ",'after':{'gate':'ready'}}]}"));
+    deploy(victim, apply_manifest("{'supervisor':'bank','children':[{'name':'guest'," BANK "}]}"));
+    handover =
+        must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'adopt':true,'children':["
+                                  "{'name':'shop-gate'," AS_SHOP "," NOWHERE "},"
+                                  "{'name':'guest'," AS_SHOP ",'after':{'shop-gate':'ready'}}]}"));
+    settle();
+    ck_assert_ptr_null(state_child(state, "later"));
+    ck_assert_str_eq(state_child(state, "guest")->spec->supervisor, "bank");
+}
 
 /* Specs of root within the intruder's scope: present, earlier and pending ones. It may stop
  * them, but not remove or replace them, nor put them into effect. */
@@ -220,6 +245,10 @@ static void set_up_root(void)
                                 "{'name':'shop-set-0'," AS_ROOT "},"
                                 "{'name':'shop-mixed'," AS_ROOT ",'count':2},"
                                 "{'name':'shop-pool'," AS_ROOT ",'count':0," SECRET "}]}"));
+    deploy(NULL, apply_manifest("{'supervisor':'shop','children':[{'name':'shop-old'," AS_ROOT
+                                ",'count':1}]}"));
+    deploy(NULL, apply_manifest("{'supervisor':'shop','children':[{'name':'shop-old'," AS_SHOP
+                                ",'count':1}]}"));
     must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'children':["
                               "{'name':'shop-was'," AS_SHOP "}]}"));
     uint64_t mixed = must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'children':["
@@ -254,6 +283,13 @@ static char *new_token(const char *text)
     return g_strdup_printf("t-%" PRIu64, must(NULL, create_token(text)));
 }
 
+static char *token_with_rule(const char *right, const char *scope)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'name':'%s','rules':[{'right':'%s','scope':'%s'}]}", right, right, scope);
+    return new_token(text);
+}
+
 static void set_up(const char *scope)
 {
     state = state_new();
@@ -267,13 +303,19 @@ static void set_up(const char *scope)
                        "{'right':'deploy','scope':'prefix:bank','users':['bank']}]}");
     g_autofree char *text =
         g_strdup_printf("{'name':'shop','rules':[{'right':'read','scope':'all'},"
+                        "{'right':'metrics','scope':'all'},{'right':'backup','scope':'all'},"
                         "{'right':'admin','scope':'%s','users':['shop']}]}",
                         scope);
     intruder = new_token(text);
+    g_free(token_with_rule("operate", scope)); /* one that it may revoke */
     must(NULL, put_supervisor("shop-own", -1));
+    /* An admin lets this child have the name of a group of the victim. */
+    deploy(NULL,
+           apply_manifest("{'supervisor':'shop','children':[{'name':'shop-twin'," AS_SHOP "}]}"));
     set_up_history();
     set_up_victim();
     set_up_root();
+    set_up_deployments();
     set_up_revision = state_revision(state);
 }
 
@@ -329,11 +371,15 @@ static void describe(GString *text, const char *kind, const char *name, uint64_t
 #define DESCRIBE(text, kind, name, record)                                                         \
     describe(text, kind, name, (record) != NULL ? (record)->modify_index : 0)
 
+static bool is_victims_deployment(const Brood__Deployment *head)
+{
+    return g_strcmp0(head->caller, "token:bank") == 0 || g_strcmp0(head->supervisor, "bank") == 0;
+}
+
 static bool describe_deployment(const struct deployment *deployment, void *text)
 {
     const Brood__Deployment *head = deployment->head;
-    if (g_strcmp0(head->caller, "token:bank") == 0 || g_strcmp0(head->supervisor, "bank") == 0)
-        describe(text, "deployment", head->id, head->modify_index);
+    if (is_victims_deployment(head)) describe(text, "deployment", head->id, head->modify_index);
     return true;
 }
 
@@ -358,6 +404,8 @@ static char *describe_victim(void)
     describe_group(text, VICTIM_NAME);
     describe_group(text, VICTIM_PENDING);
     describe_dns(text, "pay.name");
+    g_string_append(text, "\ngroup shop-twin:");
+    state_each_member_or_replica(state, "shop-twin", NULL, append_name, text);
     g_string_append(text, "\nchildren of bank:");
     state_each_supervised(state, "bank", append_name, text);
     state_each_deployment(state, UINT64_MAX, describe_deployment, text);
@@ -479,6 +527,26 @@ static const char *kind_name(Brood__Command__KindCase kind)
     return protobuf_c_message_descriptor_get_field(&brood__command__descriptor, kind)->name;
 }
 
+static bool names_victim(const Brood__Command *command)
+{
+    if (command->kind_case == KIND(SERVICE_REQUEST))
+        return is_victims(command->service_request->name);
+    if (command->kind_case != KIND(DEPLOYMENT_REQUEST)) return false;
+    const Brood__DeploymentRequest *request = command->deployment_request;
+    if (request->deployment == handover)
+        return request->kind != BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE;
+    return is_victims_deployment(state_deployment(state, request->deployment)->head);
+}
+
+/* A request for something of the victim is forbidden, because any other error would describe it. No
+ * refusal reveals the victim's user, or blames the one user that the token does allow. */
+static bool is_proper_outcome(const struct fault *fault, bool is_foreign)
+{
+    return (!is_foreign || fault->code == FAULT_FORBIDDEN) &&
+           strstr(fault->detail, "user 'bank'") == NULL &&
+           strstr(fault->detail, "user '" INTRUDER "'") == NULL;
+}
+
 /* Starts from `initial`, and adds the kinds of the commands that were accepted to that set. */
 static void run_seed(const struct state *initial, const char *scope, guint32 seed,
                      GHashTable *accepted)
@@ -489,7 +557,13 @@ static void run_seed(const struct state *initial, const char *scope, guint32 see
         Brood__Command *command = random_tenant_command(&(struct draw){random, state, intruder});
         const char *kind = kind_name(command->kind_case);
         now_ms += STEP_MS;
-        if (propose(intruder, command, NULL)) {
+        bool is_foreign = names_victim(command);
+        struct fault fault;
+        bool is_accepted = propose(intruder, command, &fault);
+        if (!is_proper_outcome(&fault, is_foreign))
+            ck_abort_msg("%s, seed %u, step %d, %s: %s", scope, seed, step, kind,
+                         is_accepted ? "it was accepted" : fault.detail);
+        if (is_accepted) {
             g_hash_table_add(accepted, (char *)kind);
             run_leader();
             run_agents(random);
@@ -539,18 +613,19 @@ static bool is_reserved(Brood__Command__KindCase kind)
     return false;
 }
 
-static void expect_forbidden(Brood__Command *command)
+static void expect_forbidden(const char *token, Brood__Command *command)
 {
     struct fault fault = {0};
-    ck_assert_msg(!access_command(state, by_token(intruder, command), &fault) &&
+    ck_assert_msg(!access_command(state, by_token(token, command), &fault) &&
                       fault.code == FAULT_FORBIDDEN,
-                  "a scoped token may propose %s", kind_name(command->kind_case));
+                  "the token '%s' may propose %s", state_token(state, token)->token->name,
+                  kind_name(command->kind_case));
     message_free(command);
 }
 
-START_TEST(every_other_kind_of_command_is_forbidden)
+/* Fails for a kind of command that this file does not know. */
+static void expect_reserved_kinds_forbidden(const char *token)
 {
-    set_up(scopes[_i]);
     const ProtobufCMessageDescriptor *type = &brood__command__descriptor;
     for (const ProtobufCFieldDescriptor *field = type->fields;
          field < type->fields + type->n_fields; field++) {
@@ -561,11 +636,98 @@ START_TEST(every_other_kind_of_command_is_forbidden)
         Brood__Command *command = message_new(type);
         command->kind_case = kind;
         G_STRUCT_MEMBER(void *, command, field->offset) = message_new(field->descriptor);
-        expect_forbidden(command);
+        expect_forbidden(token, command);
     }
     const ProtobufCEnumDescriptor *changes = &brood__node_change__kind__descriptor;
     for (unsigned i = 0; i < changes->n_values; i++)
-        expect_forbidden(node_change("n1", (Brood__NodeChange__Kind)changes->values[i].value));
+        expect_forbidden(token,
+                         node_change("n1", (Brood__NodeChange__Kind)changes->values[i].value));
+    expect_forbidden(token, put_settings("{'confirm_tokens':true}"));
+}
+
+START_TEST(every_other_kind_of_command_is_forbidden)
+{
+    set_up(scopes[_i]);
+    expect_reserved_kinds_forbidden(intruder);
+    tear_down();
+}
+END_TEST
+
+static const char *const passive_rights[] = {"metrics", "backup", "read"};
+
+START_TEST(a_token_that_only_reads_changes_nothing)
+{
+    set_up(scopes[0]);
+    bool may_plan = strcmp(passive_rights[_i], "read") == 0;
+    g_autofree char *token = token_with_rule(passive_rights[_i], "all");
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    expect_reserved_kinds_forbidden(token);
+    for (int step = 0; step < PASSIVE_STEPS; step++) {
+        Brood__Command *command = random_tenant_command(&(struct draw){random, state, token});
+        bool is_plan = command->kind_case == KIND(APPLY_MANIFEST);
+        ck_assert_int_eq(access_dry_run(state, by_token(token, command), NULL),
+                         may_plan && is_plan);
+        message_free(g_steal_pointer(&command->caller));
+        expect_forbidden(token, command);
+    }
+    tear_down();
+}
+END_TEST
+
+START_TEST(an_operator_deploys_nothing)
+{
+    set_up(scopes[0]);
+    g_autofree char *token = token_with_rule("operate", "all");
+    g_autofree char *sum = g_strnfill(64, 'a');
+    expect_forbidden(token, put_blob(sum, state_revision(state)));
+    expect_forbidden(token, apply_manifest("{'children':[]}"));
+    tear_down();
+}
+END_TEST
+
+static bool expect_deployment_hidden(const struct deployment *deployment, void *reader)
+{
+    const Brood__Deployment *head = deployment->head;
+    ck_assert_msg(
+        !is_victims_deployment(head) ||
+            !access_deployment(state, reader, BROOD__RULE__RIGHT__READ, head->create_index, NULL),
+        "%s is visible", head->id);
+    return true;
+}
+
+static bool is_victims_event(const struct event *event)
+{
+    if (event->topic == BROOD__EVENT__TOPIC__DEPLOYMENT)
+        return is_victims_deployment(state_deployment(state, deployment_number(event->name))->head);
+    return event->topic == BROOD__EVENT__TOPIC__TOKEN || is_victims(event->name) ||
+           strcmp(event->name, "bank") == 0 || strcmp(event->name, VICTIM_NAME) == 0;
+}
+
+START_TEST(a_reader_sees_nothing_outside_of_its_scope)
+{
+    set_up(scopes[_i]);
+    g_autofree char *id = token_with_rule("read", scopes[_i]);
+    Brood__Token *reader = state_token(state, id)->token;
+    state_each_deployment(state, UINT64_MAX, expect_deployment_hidden, reader);
+    const struct events *events = state_events(state);
+    for (uint64_t i = events_first_position(events); i < events_end_position(events); i++) {
+        const struct event *event = events_at(events, i);
+        ck_assert_msg(!is_victims_event(event) || !access_event(state, reader, event),
+                      "the event '%s' of '%s' is visible", event->type, event->name);
+    }
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int step = 0; step < PASSIVE_STEPS; step++) {
+        message_autofree Brood__Command *command =
+            by_token(id, random_tenant_command(&(struct draw){random, state, id}));
+        if (!access_dry_run(state, command, NULL)) continue;
+        struct apply_result result;
+        state_try(state, command, &result);
+        for (guint i = 0; result.plan != NULL && i < result.plan->len; i++) {
+            const Brood__PlanStep *planned = result.plan->pdata[i];
+            ck_assert_msg(!is_victims(planned->name), "a plan shows '%s'", planned->name);
+        }
+        apply_result_clear(&result);
+    }
     tear_down();
 }
 END_TEST
@@ -576,6 +738,10 @@ int main(void)
     TCase *tests = tcase_create("tenants");
     tcase_set_timeout(tests, 300);
     tcase_add_loop_test(tests, every_other_kind_of_command_is_forbidden, 0, G_N_ELEMENTS(scopes));
+    tcase_add_loop_test(tests, a_token_that_only_reads_changes_nothing, 0,
+                        G_N_ELEMENTS(passive_rights));
+    tcase_add_test(tests, an_operator_deploys_nothing);
+    tcase_add_loop_test(tests, a_reader_sees_nothing_outside_of_its_scope, 0, G_N_ELEMENTS(scopes));
     tcase_add_loop_test(tests, a_tenant_changes_nothing_outside_of_its_scope, 0,
                         G_N_ELEMENTS(scopes));
     suite_add_tcase(suite, tests);
