@@ -207,7 +207,6 @@ static void set_up_victim(void)
     ck_assert_ptr_null(state_child(state, VICTIM_PENDING));
 }
 
-#define NOWHERE "'placement':{'require':['a == b']}"
 #define IN_SCOPE "'groups':['shop'],'command':['admin']"
 #define AS_ROOT IN_SCOPE ",'user':'root'"
 #define AS_SHOP IN_SCOPE ",'user':'shop'"
@@ -220,12 +219,12 @@ static void set_up_deployments(void)
 {
     must(victim, apply_manifest("{'supervisor':'bank','children':[]}"));
     must(victim, apply_manifest("{'supervisor':'bank'," SLOWLY ",'children':["
-                                "{'name':'gate'," BANK "," NOWHERE "},"
+                                "{'name':'gate'," BANK ",'placement':{'require':['a == b']}},"
                                 "{'name':'later'," BANK ",'after':{'gate':'ready'}}]}"));
     deploy(victim, apply_manifest("{'supervisor':'bank','children':[{'name':'guest'," BANK "}]}"));
     handover =
         must(NULL, apply_manifest("{'supervisor':'shop'," SLOWLY ",'adopt':true,'children':["
-                                  "{'name':'shop-gate'," AS_SHOP "," NOWHERE "},"
+                                  "{'name':'shop-gate'," AS_SHOP "},"
                                   "{'name':'guest'," AS_SHOP ",'after':{'shop-gate':'ready'}}]}"));
     settle();
     ck_assert_ptr_null(state_child(state, "later"));
