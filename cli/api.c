@@ -253,6 +253,7 @@ static void on_done(struct call_response *received, void *data)
     response->size = received->size;
     if (received->outcome != CLIENT_RESPONDED) {
         response->exit_code = EXIT_NO_SERVER;
+        response->untrusted = received->untrusted;
         response->error = describe_transport_error(attempt, received);
         return;
     }
@@ -407,7 +408,7 @@ static void note_earlier_attempt(const struct api_request *request, struct api_r
 }
 
 /* Returns whether some try had an unknown outcome. `refusal` is the latest response before the last
- * try, if there was one. */
+ * try, or else the latest refused certificate, if there was one. */
 static bool try_in_turn(struct api *api, const struct api_request *request, struct attempt *attempt,
                         struct api_response *response, struct api_response *refusal)
 {
@@ -438,7 +439,7 @@ static bool try_in_turn(struct api *api, const struct api_request *request, stru
             any_responded = any_abandoned = false;
             api_sleep(api, wait_ms);
         }
-        if (attempt->outcome == CLIENT_RESPONDED) {
+        if (attempt->outcome == CLIENT_RESPONDED || (response->untrusted && refusal->status == 0)) {
             api_response_clear(refusal);
             *refusal = *response;
             *response = (struct api_response){0};
@@ -456,14 +457,16 @@ static bool is_change(const struct api_request *request)
            !g_strv_contains((const char *const *)parameters, "dry_run=true");
 }
 
-/* Prefers a live server's refusal to a later "cannot reach": it is more informative. */
+/* Prefers a live server's refusal, or the fault of its certificate, to a later "cannot reach": it
+ * is more informative. */
 static void api_run(struct api *api, const struct api_request *request, struct attempt *attempt,
                     struct api_response *response)
 {
     struct api_response refusal = {0};
     bool perhaps_done = try_in_turn(api, request, attempt, response, &refusal);
     bool prefers_refusal = attempt->outcome != CLIENT_RESPONDED && !attempt->streamed &&
-                           refusal.status != 0 && (attempt->reads || !perhaps_done);
+                           (refusal.status != 0 || refusal.untrusted) &&
+                           (attempt->reads || !perhaps_done);
     if (prefers_refusal) {
         api_response_clear(response);
         *response = refusal;

@@ -39,6 +39,7 @@ struct api_response {
     enum exit_code exit_code; /* EXIT_DONE: a status below 400 */
     unsigned status;          /* 0: no response, or a foreign one that would be misread */
     bool foreign;             /* the response is not from a brood server */
+    bool untrusted;           /* no response, because the server's certificate was refused */
     bool begun;         /* api_stream: a successful response began, though it may have been cut */
     bool follows_write; /* to a read, after the cluster has accepted a change by this `api` */
     uint64_t index;     /* X-Brood-Index */

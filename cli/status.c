@@ -216,6 +216,7 @@ cJSON *status_unknown(const char *why, enum status_failure failure)
 {
     static const char *const advice[] = {
         [STATUS_NO_RESPONSE] = "look whether a server runs there, and at the network",
+        [STATUS_UNTRUSTED] = "check --cacert or BROOD_CACERT, the host in the URL, and the clock",
         [STATUS_NO_LEADER] =
             "most servers must reach each other: brood cluster shows what one knows",
         [STATUS_NO_API] = "check the URL in -s or BROOD_ADDR, and that any proxy reaches a server",

@@ -34,6 +34,7 @@ cJSON *status_assemble(const struct status_known *known);
 
 enum status_failure {
     STATUS_NO_RESPONSE,
+    STATUS_UNTRUSTED, /* a server's certificate was refused */
     STATUS_NO_LEADER,
     STATUS_NO_API, /* something responded, but not the API */
     STATUS_DENIED,

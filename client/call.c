@@ -118,6 +118,7 @@ static void on_done(const struct client_response *raw, void *data)
     struct call *call = data;
     struct call_response *response = &call->response;
     response->outcome = raw->outcome;
+    response->untrusted = raw->untrusted;
     response->status = raw->status;
     response->body = call->problem_body != NULL ? call->problem_body->str : raw->body;
     response->size = call->problem_body != NULL ? call->problem_body->len : raw->size;

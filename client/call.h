@@ -41,7 +41,8 @@ struct call_response {
     bool leaderless;          /* X-Brood-Leader is empty */
     bool begun;               /* a server sent X-Brood-Index with a status below 400 */
 
-    bool foreign; /* see `requires_server`; `error` is then set */
+    bool untrusted; /* see client_response */
+    bool foreign;   /* see `requires_server`; `error` is then set */
 };
 
 struct call_request {

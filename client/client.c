@@ -47,6 +47,7 @@ struct client_call {
     bool resume_wanted;
     bool reauthorizes; /* its token was refused, and has been replaced: it starts over */
     bool too_large;
+    bool untrusted; /* see client_response */
     char error[CURL_ERROR_SIZE];
 };
 
@@ -136,7 +137,8 @@ static void call_finish(struct client_call *call, enum client_outcome outcome, c
                                        .status = outcome == CLIENT_RESPONDED ? call->status : 0,
                                        .body = (const char *)call->body->data,
                                        .size = size,
-                                       .error = outcome == CLIENT_RESPONDED ? "" : error};
+                                       .error = outcome == CLIENT_RESPONDED ? "" : error,
+                                       .untrusted = call->untrusted};
     call->request.done(&response, call->request.data);
 }
 
@@ -165,6 +167,7 @@ static void call_finish_with(struct client_call *call, CURLcode code)
         cause = curl_tls_describe_failure(call->easy, call->credentials, call->request.is_external,
                                           error);
         error = cause;
+        call->untrusted = true;
     }
     if (call->too_large) error = "the answer is larger than allowed";
     if (code == CURLE_ABORTED_BY_CALLBACK) error = "the connection broke before an answer came";

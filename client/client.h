@@ -47,6 +47,7 @@ struct client_response {
     const char *body; /* zero-terminated; never NULL */
     size_t size;
     const char *error; /* a sentence when outcome is not CLIENT_RESPONDED */
+    bool untrusted;    /* the server was reached, but its certificate was refused */
 };
 
 /* A body that is read while it is sent. That blocks the loop: for the command line. */

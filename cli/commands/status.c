@@ -61,6 +61,7 @@ static bool is_scoped(const cJSON *token)
 
 static enum status_failure classify_failure(const struct api_response *failed)
 {
+    if (failed->untrusted) return STATUS_UNTRUSTED;
     if (failed->foreign || failed->status == 404) return STATUS_NO_API;
     if (failed->exit_code == EXIT_DENIED) return STATUS_DENIED;
     return failed->status == 0 ? STATUS_NO_RESPONSE : STATUS_NO_LEADER;

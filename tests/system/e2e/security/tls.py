@@ -265,6 +265,14 @@ def check_own_files(cluster, foreign):
         ["for this host", f"https://other.localhost:{cluster.port}", "--cacert", authority.ca],
     ):
         expect_refused(cluster, f"its certificate is not {words}", "-s", url, *trust, "ps")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        down = f"https://127.0.0.1:{closed.getsockname()[1]}"
+        for urls in (f"{cluster.url()},{down}", f"{down},{cluster.url()}"):
+            options = ("-s", urls, "--cacert", foreign.ca)
+            expect_refused(cluster, "its certificate is not signed", *options, "ps")
+            advice = cluster.run(*options, "status").stdout
+            expect("check --cacert" in advice, f"the advice of brood status: {advice}")
     for words, *arguments in (
         ("never replaced", "ca"),
         ("give one of", "cert"),
