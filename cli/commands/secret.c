@@ -213,7 +213,7 @@ static void cell_users(struct table *table, const cJSON *use)
 
 static const struct column key_use_columns[] = {
     {"KEY", NULL, cell_sealing_key},
-    {"SECRETS", "secrets", cell_text},
+    {"SECRETS", "secrets", cell_number},
     {"USED BY", NULL, cell_users},
     {0},
 };

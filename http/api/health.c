@@ -2,6 +2,8 @@
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "model/auth/secret_sealing.h"
+#include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>
 
@@ -16,6 +18,19 @@ static bool append_check(GString *out, const char *name, bool good, const char *
 {
     g_string_append_printf(out, "[%c] %s: %s\n", good ? '+' : '-', name, good ? "ok" : why);
     return good;
+}
+
+/* After a restart with other keys, the leader decides by the old ones until they are reported. */
+static bool has_outdated_keys(struct request *request)
+{
+    const struct http_server *server = request->thread->server;
+    g_auto(GStrv) keys = secret_keys_ids(server->options.secret_keys);
+    const Brood__ServerRecord *self =
+        state_find_server(request_read_lock(request), server->options.server_id);
+    bool outdated = self != NULL && server_keys_are_known(self) &&
+                    !server_has_same_keys(self, keys, g_strv_length(keys));
+    request_read_unlock(request);
+    return outdated;
 }
 
 void health_ready(struct request *request)
@@ -39,6 +54,9 @@ void health_ready(struct request *request)
                          "the leader has not been heard for 5 seconds") &&
             ready;
         ready = append_check(out, "log", !status->catching_up, "it is catching up") && ready;
+        ready = append_check(out, "keys", !has_outdated_keys(request),
+                             "the cluster does not know its new secrets keys yet") &&
+                ready;
     }
     g_string_append(out, ready ? "ready\n" : "not ready\n");
     size_t size = out->len;

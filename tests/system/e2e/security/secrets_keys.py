@@ -72,15 +72,9 @@ def wait_key_alarms(server, expected):
 
 
 def reseal(cluster, code, *options):
-    """Waits until the servers have reported the keys that they were restarted with."""
-
-    def attempt():
-        done = cluster.run("secret", "reseal", "-o", "json", *options)
-        expect_equal(done.returncode, code, f"brood secret reseal: {done.stderr}")
-        expect(done.stdout, "it prints a report")
-        return json.loads(done.stdout)
-
-    return wait_until(f"brood secret reseal exits with {code}", attempt, 20 * cluster.slow)
+    done = cluster.run("secret", "reseal", "-o", "json", *options)
+    expect_equal(done.returncode, code, f"brood secret reseal: {done.stderr}")
+    return json.loads(done.stdout)
 
 
 def documented_steps():
@@ -134,6 +128,7 @@ def the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster):
     run_step(cluster, seal_again, cluster.server(1))
     done = cluster.run("secret", "reseal", "--dry-run")
     expect(done.returncode == 0 and new in done.stdout and old not in done.stdout, f"{done}")
+    expect(re.search(rf"{new} +3 +db, web", done.stdout), f"the table: {done.stdout}")
     expect_equal(cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"], new, "its key")
     run_step_and_restart(cluster, remove_key)
     expect_equal(reseal(cluster, 0, "--dry-run")["uses"][0]["key"], new, "the only key in use")
@@ -153,7 +148,10 @@ def the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster):
 @scenario(kind=KeyedCluster, agents=1, seconds=90)
 def a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(cluster):
     odd = cluster.wait_leader() % 3 + 1
+    wait_key_alarms(cluster.server(odd), [])
     cluster.restart_with([odd])
+    status = cluster.run("status")  # at once, because a server that is ready has reported its keys
+    expect(status.returncode == 1 and "no secrets key" in status.stdout, f"{status}")
     wait_key_alarms(cluster.server(odd), [("secrets_keys_differ", odd)])
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}})
     cluster.apply([SLEEP | NOWHERE | {"name": "api", "count": 1}])
