@@ -214,7 +214,7 @@ paths:
       operationId: getGroup
       tags: ["groups"]
       summary: "List a group’s members and their locations"
-      description: "The replicas of a service count as members of the group with the service’s name, here and for messages."
+      description: "The replicas of a service count as members of the group with the service’s name, here and for messages. Only members that the token may read are listed; 403 if there are members and it may read none of them."
       parameters:
         - {"name": "group", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: state
@@ -3099,7 +3099,7 @@ paths:
       tags: ["health"]
       summary: "Is this server ready for requests?"
       security: []
-      description: "Ready means that its disk works, that it hears a leader, and that it has caught up with the leader's log. Wait for that before you stop the next server. HTTP/1.1 requires a `Host` header, which some load balancer checks omit. Without it, libmicrohttpd 1.0.1 (Debian 13) returns 400."
+      description: "Ready means that its disk works, that it hears a leader, that it has caught up with the leader's log, and that the cluster knows of any change of its secrets keys. Wait for that before you stop the next server. HTTP/1.1 requires a `Host` header, which some load balancer checks omit. Without it, libmicrohttpd 1.0.1 (Debian 13) returns 400."
       parameters:
         - name: noleader
           in: query

@@ -122,6 +122,23 @@ static void respond_members(struct list *list, const GArray *members)
     list_respond(list);
 }
 
+static bool find_readable(const struct child_record *child, void *data)
+{
+    const struct tally *tally = data;
+    count_member(child, data);
+    return tally->members == 0;
+}
+
+/* A group whose members are all hidden from the token must not look empty: a load balancer would
+ * be left without backends. */
+static bool may_read_group(const struct state *state, const Brood__Token *token, const char *group,
+                           struct fault *fault)
+{
+    struct tally tally = {.token = token};
+    state_each_member_or_replica(state, group, NULL, find_readable, &tally);
+    return tally.members > 0 || access_group(state, token, BROOD__RULE__RIGHT__READ, group, fault);
+}
+
 void groups_get(struct request *request)
 {
     const char *group = request->arguments[0];
@@ -134,13 +151,16 @@ void groups_get(struct request *request)
     scan.state = request_read_lock(request);
     bool exists = state_member_count(scan.state, group) > 0 || is_service(scan.state, group);
     state_each_member_or_replica(scan.state, group, list.after, scan_member, &scan);
+    struct fault fault;
+    bool allowed = found->len > 0 || may_read_group(scan.state, scan.token, group, &fault);
     request_read_unlock(request);
-    if (exists) {
+    if (exists && allowed) {
         respond_members(&list, found);
-    } else {
-        list_clear(&list);
-        response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);
+        return;
     }
+    list_clear(&list);
+    if (!allowed) response_fault(request, &fault);
+    else response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);
 }
 
 /* What a name leads to. At most one field is set. */

@@ -459,7 +459,6 @@ def check_services(cluster, shop):
     for path, key, wanted in (
         ("/v1/services", "items", ["till"]),
         ("/v1/children?service=cards", "items", []),
-        ("/v1/groups/cards", "members", []),
         ("/v1/names/till/members", "members", ["till-0"]),
     ):
         found = cluster.api("GET", path, headers=shop)[key]
@@ -470,6 +469,7 @@ def check_services(cluster, shop):
     namesake = holder(cluster, "namesake", "deploy group:cards")
     for who in (shop, namesake):
         refused(cluster, who, "GET", "/v1/names/cards/members")
+        refused(cluster, who, "GET", "/v1/groups/cards")
         refused(cluster, who, "POST", "/v1/groups/cards/call", {})
         refused(cluster, who, "PUT", "/v1/children/mole", dict(SPEC, groups=["cards"]))
     refused(cluster, shop, "PUT", "/v1/groups/cards/members/web")
