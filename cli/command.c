@@ -80,12 +80,20 @@ struct cli_option *command_options(const struct command *command)
 
 static cJSON *first_problem; /* complete once it has "exit_code" */
 
+/* Messages quote arguments, and one may be a token's secret that was given in the wrong place. */
+static char *hide_tokens(const char *text)
+{
+    g_auto(GStrv) parts = g_regex_split_simple("brood_[0-9a-f]{64}", text, G_REGEX_RAW, 0);
+    return g_strjoinv("brood_***", parts);
+}
+
 int command_fail(enum exit_code exit_code, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    g_autofree char *text = g_strdup_vprintf(format, arguments);
+    g_autofree char *message = g_strdup_vprintf(format, arguments);
     va_end(arguments);
+    g_autofree char *text = hide_tokens(message);
     fflush(stdout);
     fprintf(stderr, "brood: %s\n", text);
     if (first_problem == NULL) first_problem = cJSON_CreateObject();

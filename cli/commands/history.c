@@ -79,13 +79,49 @@ static void cell_changes(struct table *table, const cJSON *generation)
 }
 
 /* A deployment that is rolled back gives a child two generations. */
+static bool undoes_deployment(const cJSON *generation)
+{
+    const char *id = json_string(generation, "deployment");
+    return id != NULL && json_number(generation, "returns_to") > 0 &&
+           json_is(generation->next, "deployment", id);
+}
+
 static void cell_deployment(struct table *table, const cJSON *generation)
 {
     const char *id = json_string(generation, "deployment");
-    bool undoes = id != NULL && json_number(generation, "returns_to") > 0 &&
-                  json_is(generation->next, "deployment", id);
-    if (undoes) table_add_format(table, "%s undone", id);
+    if (undoes_deployment(generation)) table_add_format(table, "%s undone", id);
     else table_add(table, id);
+}
+
+/* Who caused the update of the service at the time `at`, for g_free. NULL if no request did, or the
+ * event is no longer kept. */
+static char *find_updater(struct api *api, const char *service, const cJSON *at)
+{
+    g_autofree char *path = api_path("/v1/events?topic=service&follow=false&name=", service, "");
+    g_auto(api_response) response = {0};
+    if (!api_get(api, path, &response)) return NULL;
+    g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
+    for (char **line = lines; *line != NULL; line++) {
+        g_autoptr(cJSON) event = cJSON_Parse(*line);
+        if (json_is(event, "type", "updated") && cJSON_Compare(json_member(event, "at"), at, true))
+            return g_strdup(json_string(event, "by"));
+    }
+    return NULL;
+}
+
+/* Whoever began a deployment is not the author of what joined it later: a new secret, or its
+ * rollback. A service gets its revision at once, but a child only when its step begins. */
+static void correct_author(struct api *api, const struct resource *resource, cJSON *generation)
+{
+    cJSON *origin = json_member(generation, "origin");
+    const cJSON *at = json_member(generation, "at");
+    bool is_service = resource->service != NULL;
+    if (is_service ? cJSON_Compare(at, json_member(origin, "created_at"), true)
+                   : !undoes_deployment(generation))
+        return;
+    g_autofree char *caller = is_service ? find_updater(api, resource->name, at) : NULL;
+    cJSON_DeleteItemFromObjectCaseSensitive(origin, "by");
+    json_put(origin, "caller", caller != NULL ? cJSON_CreateString(caller) : cJSON_CreateNull());
 }
 
 /* Adds to each generation its deployment as "origin", if that is still kept. */
@@ -108,8 +144,9 @@ static void print_history(struct api *api, const struct resource *resource, cJSO
         const char *id = json_string(generation, "deployment");
         g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
         g_auto(api_response) response = {0};
-        if (path != NULL && api_get(api, path, &response))
-            json_put(generation, "origin", g_steal_pointer(&response.json));
+        if (path == NULL || !api_get(api, path, &response) || response.json == NULL) continue;
+        json_put(generation, "origin", g_steal_pointer(&response.json));
+        correct_author(api, resource, generation);
     }
     show_table(columns_table(columns, generations));
 }

@@ -79,6 +79,8 @@ static int run_token_self(const struct invocation *call)
     if (!api_get(call->api, "/v1/tokens/self", &response)) return api_fail(&response);
     g_autoptr(cJSON) items = cJSON_CreateArrayReference(response.json);
     if (global_options.output == OUTPUT_JSON) puts(response.body);
+    else if (global_options.output == OUTPUT_NAME)
+        puts(json_string_or_empty(response.json, "name"));
     else show_table(columns_table(token_columns, items));
     warn_if_open(response.json);
     return EXIT_DONE;

@@ -7,7 +7,7 @@ import shutil
 
 from harness import ROOT, call, expect, expect_equal, scenario, wait_until
 from programs import Program
-from security.authorization import USER, holder, new_token
+from security.authorization import SPEC, USER, bearer, holder, new_token
 from security.tls import shifted
 from security.tokens import output
 
@@ -124,3 +124,32 @@ def tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluster):
     expect_equal(server.metrics("brood_tokens_expiring"), (1,), "5 days ahead")
     new_token(cluster, "monthly", "read all", ttl_ms=30 * DAY_MS)
     expect_equal(warning(cluster, "tokens_expiring"), "", "with a successor")
+
+
+@scenario(closed=True, servers=1, agents=0)
+def commands_name_the_right_token_and_never_repeat_its_secret(cluster):
+    first, second = (
+        new_token(cluster, name, "deploy all")["secret"] for name in ("first", "second")
+    )
+    manifest = {"children": [dict(SPEC, name="web", count=2)], "update": {"max_parallel": 1}}
+    began = cluster.api("POST", "/v1/apply", manifest, headers=bearer(first))
+    change = {"secrets": {"A": "value"}}
+    cluster.api("PATCH", "/v1/services/web", change, (200, 202), headers=bearer(second))
+    rows = cluster.run("history", "web").stdout.splitlines()[1:]
+    expect_equal(
+        [re.findall(r"d-\d+|token:\w+", row) for row in rows],
+        [[began["deployment"], "token:second"], [began["deployment"], "token:first"]],
+        "the authors of a rollout and of a secret that joined it",
+    )
+    done = cluster.run("--token", first, "token", "self", "-o", "name")
+    expect_equal(done.stdout, "first\n", "brood token self -o name")
+    for arguments in (["revoke", first], ["revoke", "first", first], [first]):
+        done = cluster.run("token", *arguments)
+        expect(done.returncode > 0 and first not in done.stdout + done.stderr, f"{done}")
+
+    narrow = new_token(cluster, "narrow", "read prefix:other")["secret"]
+    template, backends = (pathlib.Path(cluster.directory, name) for name in ("lb.in", "lb.out"))
+    template.write_text("{{#group web}}{{name}}{{/group}}", "ascii")
+    backends.write_text("old", "ascii")
+    done = cluster.run("--token", narrow, "template", "--once", str(template), str(backends))
+    expect_equal((done.returncode, backends.read_text("ascii")), (9, "old"), "a hidden group")
