@@ -175,7 +175,7 @@ def dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     narrow.expect("web-0.name.brood", "ANSWER: 1")
     narrow.expect("many-0.brood", "REFUSED")
     narrow.expect("many.name.brood", "REFUSED")
-    narrow.expect("many.group.brood", "ANSWER: 0")
+    narrow.expect("many.group.brood", "REFUSED")
     check_transport(resolver)
 
     left = services("web-0")

@@ -24,7 +24,7 @@ ALLOWED = {
     "metrics backup read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
         GET usage,
-        GET children, GET supervisors, GET groups, GET groups/{group}, GET events, GET nodes,
+        GET children, GET supervisors, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
         GET problems""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
@@ -34,7 +34,8 @@ ALLOWED = {
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
         GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
-        GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs""",
+        GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
+        GET groups/{group}""",
     "read operate admin": "GET blobs",
     "elsewhere here admin": "PUT blobs/{sha256}",
     "operate here admin": """
