@@ -93,12 +93,13 @@ bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error)
 static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
 {
     struct statvfs disk;
-    if (statvfs(folder, &disk) != 0) return fail_errno(error, "look at the disk of", folder);
+    if (statvfs(folder, &disk) != 0)
+        return fail_errno(error, "cannot get the free space of", folder);
     uint64_t reserve = disk_reserve_bytes(disk_reserve, (uint64_t)disk.f_blocks * disk.f_frsize, 0);
     uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     if (free_bytes >= reserve) return true;
     return error_set(error, ERROR_NO_SPACE,
-                     "the disk of '%s' has %.1f MiB left, and %.1f MiB are kept free", folder,
+                     "not enough disk space in '%s': %.1f MiB free, %.1f MiB reserved", folder,
                      (double)free_bytes / 1048576.0, (double)reserve / 1048576.0);
 }
 
@@ -118,7 +119,7 @@ static bool add_file(const char *folder, uint64_t at_ms, struct snapshot_file *c
         good = check_room(folder, disk_reserve, error) &&
                new_file_write(file, piece->data, piece->len, error);
         if (good && g_atomic_int_get(cancelled)) {
-            error_set(error, ERROR_FAILED, "the server ends");
+            error_set(error, ERROR_FAILED, "the server is stopping");
             good = false;
         }
     }
@@ -150,7 +151,7 @@ bool backups_prune(const char *folder, uint64_t at_ms, unsigned keep, GError **e
         guint last = names->len - 1;
         guint next = strcmp(g_ptr_array_index(names, last), newest) > 0 ? last : 0;
         g_autofree char *path = g_build_filename(folder, g_ptr_array_index(names, next), NULL);
-        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
+        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "cannot remove", path);
         g_ptr_array_remove_index(names, next);
     }
     remove_left_behind(folder);
@@ -195,9 +196,9 @@ static void publish(struct backups *backups, const char *error)
 {
     struct backup_status *published = &backups->published;
     if (error[0] != '\0' && g_strcmp0(published->error, error) != 0)
-        g_warning("no copy of the state could be kept, which is tried again: %s", error);
+        g_warning("cannot write a backup, will retry: %s", error);
     else if (error[0] == '\0' && published->error[0] != '\0')
-        g_message("copies of the state are kept again in '%s'", backups->options.folder);
+        g_message("backups are being written to '%s' again", backups->options.folder);
     g_strlcpy(published->error, error, sizeof published->error);
     published->newest_ms = backups->listed ? backups->newest_ms : 0;
     server_status_set_backups(backups->plane->status, published);
@@ -231,7 +232,7 @@ static void publish_if_slow(struct backups *backups)
     uint64_t limit_ms = MIN(SLOW_MS, backups->options.every_ms);
     char error[sizeof backups->published.error];
     if (uv_now(backups->timer.loop) - backups->job_since_ms < limit_ms) return;
-    g_snprintf(error, sizeof error, "the disk of '%s' hangs, or takes longer than %g s",
+    g_snprintf(error, sizeof error, "the disk of '%s' has not responded for more than %g s",
                backups->options.folder, (double)limit_ms / 1000);
     publish(backups, error);
 }

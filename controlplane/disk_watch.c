@@ -37,13 +37,13 @@ static void log_level(const struct disk_state *state, enum disk_level before)
 {
     if (state->level == before) return;
     if (state->level == DISK_ENOUGH) {
-        g_message("the disk has room again: %.1f MiB", (double)state->free_bytes / MIB);
+        g_message("the disk has enough free space again: %.1f MiB",
+                  (double)state->free_bytes / MIB);
         return;
     }
-    g_warning(
-        "the disk has %.1f MiB left, and %.1f MiB are kept free: writes are refused while this "
-        "server leads",
-        (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB);
+    g_warning("low disk space: %.1f MiB free, %.1f MiB reserved; writes are refused while this "
+              "server is the leader",
+              (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB);
 }
 
 /* If statvfs failed, the level stays as it was. */

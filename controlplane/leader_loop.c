@@ -196,7 +196,7 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
     }
     if (is_gone(node) || node->session != renewal->session) {
         fault_set(&result->fault, FAULT_CONFLICT, "",
-                  "this session of the node is over: register again");
+                  "this session of the node has ended; register again");
         return;
     }
     lock_leases(loop);
@@ -204,9 +204,9 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
         leases_renew(loop->leases, renewal, loop->term, clock_boot_ms(), clock_wall_ms());
     shared_state_unlock(loop->state);
     if (result->grant == NULL) {
-        trace_note(TRACE_LEASE, "%s refused: too late", node->name);
+        trace_note(TRACE_LEASE, "%s renewal refused: lease expired", node->name);
         fault_set(&result->fault, FAULT_CONFLICT, "",
-                  "the node's lease is over, and its children are being moved: register again");
+                  "the node's lease expired, and its children are being moved; register again");
         return;
     }
     MESSAGE_SET(result->grant, assignments_index, state_node_wanted_index(state, node->name));
@@ -263,14 +263,14 @@ static void tick_terms(struct leader_loop *loop, const struct state *state)
 static void become_leader(struct leader_loop *loop)
 {
     const struct state *state = shared_state_peek(loop->state);
-    g_message("this server leads");
+    g_message("this server is now the leader");
     loop->leads = loop->rebuild = true;
     loop->term = raft_node_term(loop->node);
     loop->event_position = events_end_position(state_events(state));
     loop->era = (struct era_watch){.number = 0};
     loop->terms = (struct terms_planner){.idle = false};
     hold_off(loop);
-    trace_note(TRACE_LEASE, "all granted, by a new leader");
+    trace_note(TRACE_LEASE, "all leases extended by the new leader");
     name_leases_clear(loop->names);
     rebalance_clear(loop->rebalance);
     rollout_timers_clear(loop->rollouts);
@@ -280,7 +280,7 @@ static void become_leader(struct leader_loop *loop)
 void leader_loop_step_down(struct leader_loop *loop)
 {
     if (!loop->leads) return;
-    g_message("this server leads no more");
+    g_message("this server is no longer the leader");
     loop->leads = false;
     loop->held_until_ms = 0;
     server_status_set_moves_held(loop->status, 0);
@@ -424,8 +424,9 @@ void leader_loop_turn(struct leader_loop *loop)
 static void publish_hold(struct leader_loop *loop, uint64_t until_ms)
 {
     if (until_ms == loop->held_until_ms) return;
-    g_message(until_ms != 0 ? "more than half of the nodes are lost: moves are held for a minute"
-                            : "moves are not held any more");
+    g_message(until_ms != 0
+                  ? "more than half of the nodes are lost; pausing moves of children for one minute"
+                  : "moves of children are no longer paused");
     loop->held_until_ms = until_ms;
     server_status_set_moves_held(loop->status, until_ms);
 }

@@ -30,12 +30,9 @@ struct loop_watch {
 };
 
 static const char *const names[LOOP_WORKS] = {
-    [LOOP_OTHER] = "the log, the network and timers",
-    [LOOP_WAITING] = "waiting for readers of the state",
-    [LOOP_APPLYING] = "applying entries",
-    [LOOP_RESPONDING] = "answering",
-    [LOOP_SNAPSHOT] = "taking a snapshot",
-    [LOOP_DECIDING] = "the leader's decisions",
+    [LOOP_OTHER] = "log, network and timers", [LOOP_WAITING] = "waiting for readers of the state",
+    [LOOP_APPLYING] = "applying entries",     [LOOP_RESPONDING] = "responding",
+    [LOOP_SNAPSHOT] = "taking a snapshot",    [LOOP_DECIDING] = "leader decisions",
     [LOOP_PROPOSING] = "proposing",
 };
 
@@ -52,8 +49,8 @@ char *loop_watch_sentence(uint64_t busy_us, uint64_t processor_us,
     GString *text = g_string_new(NULL);
     bool reported[LOOP_WORKS] = {false};
     g_string_append_printf(text,
-                           "the loop was held up for %" G_GUINT64_FORMAT " ms, %" G_GUINT64_FORMAT
-                           " of them on a processor",
+                           "the event loop was blocked for %" G_GUINT64_FORMAT
+                           " ms (%" G_GUINT64_FORMAT " ms of CPU time)",
                            busy_us / 1000, processor_us / 1000);
     for (int count = 0; count < LOOP_WORKS; count++) { /* the most first */
         int most = -1;

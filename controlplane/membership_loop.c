@@ -78,12 +78,12 @@ static const char *step_name(enum membership_action action)
 {
     static const char *const names[] = {
         [MEMBERSHIP_NOTHING] = "",
-        [MEMBERSHIP_ADD] = "is added",
-        [MEMBERSHIP_CATCH_UP] = "is sent the log",
-        [MEMBERSHIP_PROMOTE] = "becomes a voter",
-        [MEMBERSHIP_HAND_OVER] = "is to lead, because this server is being removed",
-        [MEMBERSHIP_REMOVE] = "is removed",
-        [MEMBERSHIP_FORGET] = "has gone",
+        [MEMBERSHIP_ADD] = "adding as a spare",
+        [MEMBERSHIP_CATCH_UP] = "replicating the log as a standby",
+        [MEMBERSHIP_PROMOTE] = "promoting to voter",
+        [MEMBERSHIP_HAND_OVER] = "taking over leadership, because this server is being removed",
+        [MEMBERSHIP_REMOVE] = "removing from the Raft configuration",
+        [MEMBERSHIP_FORGET] = "removal complete",
     };
     return names[action];
 }
@@ -92,7 +92,7 @@ static void change_done(void *data, const char *why_not)
 {
     struct membership_loop *loop = data;
     if (why_not == NULL) return;
-    g_warning("server %" G_GUINT64_FORMAT " %s: not done, %s; tried again", loop->step.id,
+    g_warning("server %" G_GUINT64_FORMAT ": %s: failed, will retry: %s", loop->step.id,
               step_name(loop->step.action), why_not);
     loop->pause = RETRY_TICKS;
 }
@@ -154,7 +154,7 @@ void membership_loop_tick(struct membership_loop *loop, struct raft_node *node)
     if (awaits_voter(loop, node, next) || next.action == MEMBERSHIP_NOTHING) return;
     loop->step = next;
     if (begin_step(loop, node))
-        g_message("server %" G_GUINT64_FORMAT " %s", next.id, step_name(next.action));
+        g_message("server %" G_GUINT64_FORMAT ": %s", next.id, step_name(next.action));
     else loop->pause = RETRY_TICKS;
 }
 

@@ -21,9 +21,9 @@
 #define RENEWAL_GAP_MIN_MS 50
 #define RENEWAL_GAP_MAX_MS 100
 
-#define NOT_LEADING "this server does not lead; nothing has happened"
+#define NOT_LEADING "this server is not the leader; nothing was changed"
 /* With FAULT_NO_LEADER, so that a follower that has forwarded it tries the next leader. */
-#define STOPPING "this server is stopping; nothing has happened"
+#define STOPPING "this server is stopping; nothing was changed"
 
 struct proposals {
     pthread_mutex_t mutex; /* guards the next four; the rest is the loop's */
@@ -202,7 +202,7 @@ static void collect_one(struct proposals *proposals, const struct server_status 
                         struct operation *operation)
 {
     if (status->failed) {
-        refuse(operation, FAULT_UNAVAILABLE, "this server's disk has failed; nothing has happened");
+        refuse(operation, FAULT_UNAVAILABLE, "this server's disk has failed; nothing was changed");
     } else if (proposals->stopped) {
         refuse(operation, FAULT_NO_LEADER, STOPPING);
     } else if (operation->kind == OPERATION_BARRIER && proposals->node != NULL) {
@@ -219,10 +219,10 @@ static void collect_one(struct proposals *proposals, const struct server_status 
     } else if (!disk_level_admits(status->disk.level, operation->command_kind)) {
         char why[256];
         server_status_describe_disk(&status->disk, why, sizeof why);
-        g_strlcat(why, "; nothing has happened", sizeof why);
+        g_strlcat(why, "; nothing was changed", sizeof why);
         refuse(operation, FAULT_UNAVAILABLE, why);
     } else if (proposals->writes.length >= LIMIT_PROPOSALS) {
-        refuse(operation, FAULT_UNAVAILABLE, "too many requests wait; nothing has happened");
+        refuse(operation, FAULT_UNAVAILABLE, "too many requests are queued; nothing was changed");
     } else {
         g_queue_push_tail_link(&proposals->writes, &operation->link);
     }
@@ -418,7 +418,7 @@ void proposals_batch_over(struct proposals *proposals, bool lost)
     finish_applied(proposals);
     refuse_batch(
         proposals, FAULT_UNKNOWN_OUTCOME,
-        "leadership was lost while this was being replicated; it may or may not have happened");
+        "leadership was lost during replication; the request may or may not have been applied");
     if (lost) refuse_all(&proposals->trials, FAULT_NO_LEADER, NOT_LEADING);
 }
 
@@ -430,7 +430,8 @@ static bool is_overdue(const struct operation *operation, uint64_t now_ms)
 static void expire_queue(GQueue *queue, uint64_t now_ms)
 {
     while (is_overdue(g_queue_peek_head(queue), now_ms))
-        refuse(pop(queue), FAULT_UNAVAILABLE, "no quorum of servers answers; nothing has happened");
+        refuse(pop(queue), FAULT_UNAVAILABLE,
+               "timed out waiting for a quorum of servers; nothing was changed");
 }
 
 void proposals_expire(struct proposals *proposals)
@@ -444,7 +445,8 @@ void proposals_expire(struct proposals *proposals)
     for (size_t i = 0; i < proposals->batch_count; i++) {
         if (!is_overdue(proposals->batch[i], now_ms)) continue;
         refuse(g_steal_pointer(&proposals->batch[i]), FAULT_UNKNOWN_OUTCOME,
-               "no quorum of servers answers; this may or may not have happened");
+               "timed out waiting for a quorum of servers; the request may or may not have been "
+               "applied");
     }
 }
 
@@ -471,7 +473,7 @@ struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
     }
     int status = uv_async_init(loop, &proposals->wake, on_wake);
     if (status != 0) {
-        error_set(error, ERROR_FAILED, "open the queue of proposals: %s", uv_strerror(status));
+        error_set(error, ERROR_FAILED, "cannot create the proposal queue: %s", uv_strerror(status));
         return NULL;
     }
     uv_timer_init(loop, &proposals->gap);

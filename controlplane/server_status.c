@@ -51,8 +51,8 @@ bool server_status_reaches(struct status_board *board, uint64_t id)
 void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size)
 {
     g_snprintf(text, text_size,
-               "this server's disk has %.1f MiB left, and %.1f MiB are kept free for failover and "
-               "the agents' reports: writes are refused until there is room",
+               "low disk space on this server: %.1f MiB free, %.1f MiB reserved for failover and "
+               "agent reports; writes are refused until space is freed",
                (double)disk->free_bytes / 1048576.0, (double)disk->reserve_bytes / 1048576.0);
 }
 
@@ -66,13 +66,13 @@ bool server_status_describe_certificate(const struct server_status *status, int6
     g_autofree char *date = g_date_time_format(end, "%Y-%m-%d %H:%M UTC");
     if (left_s < 0) {
         g_snprintf(text, text_size,
-                   "the certificate of server %" G_GUINT64_FORMAT ", or its authority, has expired "
-                   "on %s: no other server accepts a new connection",
+                   "the certificate of server %" G_GUINT64_FORMAT
+                   ", or its CA, expired on %s; other servers refuse new connections",
                    status->id, date);
     } else {
         g_snprintf(text, text_size,
-                   "the certificate of server %" G_GUINT64_FORMAT ", or its authority, is good for "
-                   "another %" G_GINT64_FORMAT " days, until %s",
+                   "the certificate of server %" G_GUINT64_FORMAT
+                   ", or its CA, expires in %" G_GINT64_FORMAT " days, on %s",
                    status->id, left_s / DAY_S, date);
     }
     return true;

@@ -14,7 +14,7 @@ static bool check_range(const char *flag, gint64 value, gint64 least, gint64 mos
 {
     if (value >= least && value <= most) return true;
     return error_set(error, ERROR_INVALID,
-                     "--%s is %" G_GINT64_FORMAT ", and must lie between %" G_GINT64_FORMAT
+                     "--%s is %" G_GINT64_FORMAT ", but must be between %" G_GINT64_FORMAT
                      " and %" G_GINT64_FORMAT,
                      flag, value, least, most);
 }
@@ -31,7 +31,8 @@ static bool check_tls(const struct config *config, GError **error)
     for (size_t i = 0; i < G_N_ELEMENTS(given); i++) {
         for (size_t j = 0; j < G_N_ELEMENTS(given); j++) {
             if (given[i] != NULL || given[j] == NULL) continue;
-            return error_set(error, ERROR_INVALID, "--%s is needed with --%s", flags[i], flags[j]);
+            return error_set(error, ERROR_INVALID, "--%s is required with --%s", flags[i],
+                             flags[j]);
         }
     }
     return true;
@@ -40,15 +41,13 @@ static bool check_tls(const struct config *config, GError **error)
 static bool check_address(const char *flag, const char *address, GError **error)
 {
     const char *colon = address != NULL ? strrchr(address, ':') : NULL;
-    if (address == NULL) return refuse(error, flag, "is needed");
-    if (strstr(address, "://") != NULL) {
-        return refuse_address(error, flag, address,
-                              "must be host:port alone, without a scheme before it");
-    }
+    if (address == NULL) return refuse(error, flag, "is required");
+    if (strstr(address, "://") != NULL)
+        return refuse_address(error, flag, address, "must be host:port, without a URL scheme");
     if (colon == NULL || !address_is_host(address, (size_t)(colon - address)))
-        return refuse_address(error, flag, address, "is not of the form host:port");
+        return refuse_address(error, flag, address, "must be host:port");
     if (address_read_port(colon + 1) == 0)
-        return refuse_address(error, flag, address, "has no port between 1 and 65535");
+        return refuse_address(error, flag, address, "must have a port between 1 and 65535");
     return true;
 }
 
@@ -62,20 +61,20 @@ bool config_check_advertised(const char *flag, char **address, GError **error)
     }
     return !address_is_wildcard(*address) ||
            refuse_address(error, flag, *address,
-                          "is no address that the other servers could reach");
+                          "is a wildcard address, which other servers cannot connect to");
 }
 
 static bool check_raft(struct config *config, GError **error)
 {
     if (!config_check_advertised("raft", &config->raft, error)) return false;
     if (g_strcmp0(config->raft, config->http) == 0)
-        return refuse_address(error, "raft", config->raft, "is that of --http too");
+        return refuse_address(error, "raft", config->raft, "must differ from --http");
     if (config->peer_secret_file == NULL && config->tls_cert == NULL &&
         !address_is_loopback(config->raft)) {
-        return refuse_address(error, "raft", config->raft,
-                              "can be reached by strangers, who could take part in the cluster: "
-                              "give all servers the same --peer-secret-file, or --tls-cert, "
-                              "--tls-key and --tls-ca");
+        return refuse_address(
+            error, "raft", config->raft,
+            "is not a loopback address, so anyone who can reach it could join the cluster; give "
+            "all servers the same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca");
     }
     return true;
 }
@@ -93,10 +92,10 @@ static bool check_exposure(const struct config *config, GError **error)
             return refuse_address(error, "allow-host", *host, "is not a DNS name");
     }
     return config_is_closed(config) || config->insecure || address_is_loopback(config->http) ||
-           refuse_address(
-               error, "http", config->http,
-               "can be reached by strangers, who could run any program on the nodes: "
-               "give --tls-cert, --tls-key and --tls-ca (brood tls makes them), or --insecure");
+           refuse_address(error, "http", config->http,
+                          "is not a loopback address, so anyone who can reach it could run any "
+                          "program on the nodes; use --tls-cert, --tls-key and --tls-ca (run "
+                          "'brood tls' to create the files), or --insecure");
 }
 
 static bool normalise_proxies(struct config *config, GError **error)
@@ -118,8 +117,8 @@ static bool check_tokens(struct config *config, GError **error)
     if (closed || (config->admin_token_file != NULL && !config->insecure)) config->tokens = true;
     return !config->tokens || closed || (config->bootstrap_expect == 1 && !config->joins) ||
            refuse(error, flag,
-                  "needs TLS where there are several servers, which know each other by their "
-                  "certificates");
+                  "requires TLS in a cluster of several servers, because servers authenticate each "
+                  "other with certificates");
 }
 
 /* Strips the spaces around the commas, and rejects malformed and repeated addresses. */
@@ -135,7 +134,7 @@ static bool normalise_join(struct config *config, int *count, GError **error)
             if (strcmp(addresses[i], address) == 0)
                 return refuse_address(error, "join", address, "is given twice");
     }
-    if (*count == 0) return refuse(error, "join", "names no server");
+    if (*count == 0) return refuse(error, "join", "must list at least one server");
     g_free(config->join);
     config->join = g_strjoinv(",", addresses);
     return true;
@@ -160,11 +159,11 @@ static bool check_join(struct config *config, GError **error)
         return true;
     }
     if (config->bootstrap_expect > 1 && count == 0)
-        return refuse(error, "join", "is needed with a --bootstrap-expect of more than 1");
+        return refuse(error, "join", "is required when --bootstrap-expect is greater than 1");
     if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1)
         return error_set(error, ERROR_INVALID,
-                         "--join names %d servers, and --bootstrap-expect is %d: all first servers "
-                         "are to be named, and no others",
+                         "--join lists %d servers, but --bootstrap-expect is %d; list all initial "
+                         "servers and no others",
                          count, config->bootstrap_expect);
     return true;
 }
@@ -172,7 +171,7 @@ static bool check_join(struct config *config, GError **error)
 bool config_check(struct config *config, GError **error)
 {
     if (config->data_dir == NULL || config->data_dir[0] == '\0')
-        return refuse(error, "data-dir", "is needed");
+        return refuse(error, "data-dir", "is required");
     if (!check_range("id", config->id, 1, G_MAXINT32, error)) return false;
     if (!check_address("http", config->http, error) || !check_tls(config, error) ||
         !check_raft(config, error) ||
@@ -185,7 +184,7 @@ bool config_check(struct config *config, GError **error)
     if (address_is_wildcard(config->advertise_http)) {
         return refuse(
             error, "advertise-http",
-            "must name an address that others can reach, when --http listens on all of them");
+            "must be set to an address that others can reach when --http is a wildcard address");
     }
     if (!normalise_proxies(config, error)) return false;
     if (!check_exposure(config, error) || !check_tokens(config, error)) return false;

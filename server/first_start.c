@@ -35,10 +35,11 @@ static void log_waiting(struct first_start *start)
 {
     if (!log_is_due(start)) return;
     char count[32] = "";
-    if (start->expect > 0) g_snprintf(count, sizeof count, ", %u in all", start->expect);
+    if (start->expect > 0) g_snprintf(count, sizeof count, " (%u expected)", start->expect);
     if (start->silent->len > 0)
-        g_message("waiting for the first servers%s; no answer from %s", count, start->silent->str);
-    else g_message("waiting until the first servers%s have found each other", count);
+        g_message("waiting for the initial servers%s; no response from %s", count,
+                  start->silent->str);
+    else g_message("waiting for the initial servers%s to find each other", count);
 }
 
 /* Stores the cluster's name and a directory token before the request to be added. The token lets
@@ -59,14 +60,13 @@ static void on_added(const struct call_response *response, void *data)
 {
     struct first_start *start = data;
     if (response->error == NULL) {
-        g_message("the cluster takes this server in");
+        g_message("the cluster has accepted this server");
         cluster_client_stop(&start->client);
     } else if (cluster_client_is_rejection(response)) {
-        error_set(&start->error, ERROR_FAILED, "the cluster does not take this server in: %s",
-                  response->error);
+        error_set(&start->error, ERROR_FAILED, "cannot join the cluster: %s", response->error);
         cluster_client_stop(&start->client);
     } else if (log_is_due(start)) {
-        g_message("waiting until the cluster takes this server in: %s", response->error);
+        g_message("waiting for the cluster to accept this server: %s", response->error);
     }
 }
 
@@ -139,7 +139,7 @@ bool first_start_wait(struct server_identity *identity, unsigned expect, GError 
                                            .timeout_ms = REQUEST_TIMEOUT_MS,
                                            .tls = identity->https};
     bool done = cluster_client_wait(&start.client, &start.error);
-    if (start.client.interrupted) g_message("stopping, before this server has taken part");
+    if (start.client.interrupted) g_message("stopping before this server has joined a cluster");
     if (start.error == NULL) return done;
     g_propagate_error(error, start.error);
     return false;

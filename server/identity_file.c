@@ -57,12 +57,12 @@ static void apply_options(Brood__ServerSelf *self, const struct server_identity_
 /* ---- a running server */
 
 #define OTHER_ADDRESS                                                                              \
-    "as a server with an empty directory and a new id it can join again; should all others be "    \
-    "lost for good, `brood server recover` takes new addresses"
+    "to change the address, join again with an empty data directory and a new id, or, if all "     \
+    "other servers are permanently lost, run 'brood server recover'"
 
 static char *other_http(const char *known, const char *given)
 {
-    return g_strdup_printf("says that the others know this server's API at %s: it cannot be "
+    return g_strdup_printf("records this server's API address as %s, so the server cannot be "
                            "started with %s; " OTHER_ADDRESS,
                            known != NULL ? known : "?", given);
 }
@@ -76,13 +76,14 @@ static char *find_contradiction(const Brood__ServerSelf *kept,
                                kept->raft != NULL ? kept->raft : "?");
     }
     if (g_strcmp0(kept->raft, options->raft) != 0) {
-        return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT
-                               " with --raft %s: it cannot be started with %s; " OTHER_ADDRESS,
-                               kept->id, kept->raft != NULL ? kept->raft : "?", options->raft);
+        return g_strdup_printf(
+            "belongs to server %" G_GUINT64_FORMAT
+            " with --raft %s, so the server cannot be started with %s; " OTHER_ADDRESS,
+            kept->id, kept->raft != NULL ? kept->raft : "?", options->raft);
     }
     if (!options->initialised && g_strcmp0(kept->phase, BOOTSTRAP_INITIALISED) == 0) {
-        return g_strdup("says that this server has taken part in Raft, but its log is gone: a "
-                        "server that forgot its votes must not come back under its old id");
+        return g_strdup("shows that this server has run before, but its Raft log is missing; a "
+                        "server that has lost its data must not rejoin under its old id");
     }
     if (kept->token != NULL && g_strcmp0(kept->http, options->http) != 0)
         return other_http(kept->http, options->http);
@@ -221,7 +222,7 @@ static Brood__ServerSelf *read_self(const char *data_dir, GError **error)
     void *self;
     if (json_file_read(data_dir, IDENTITY_FILE, &brood__server_self__descriptor, &self, error) &&
         self == NULL)
-        error_set(error, ERROR_NOT_FOUND, "'%s' has no " IDENTITY_FILE, data_dir);
+        error_set(error, ERROR_NOT_FOUND, "'%s' does not contain " IDENTITY_FILE, data_dir);
     return self;
 }
 

@@ -68,16 +68,16 @@ static void report_waiting(struct readmission *readmission, const char *why)
     uint64_t now = uv_now(&readmission->client.loop);
     if (g_strcmp0(why, readmission->reason) == 0 && now < readmission->logged_ms + LOG_MS) return;
     if (g_strcmp0(why, readmission->reason) != 0) {
-        g_autofree char *whole = g_strdup_printf(
-            "%s; no file is touched before the others take it in as a new server: %s",
-            readmission->damage, why);
+        g_autofree char *whole = g_strdup_printf("%s; waiting to be readmitted under a new id: %s",
+                                                 readmission->damage, why);
         server_status_fail(readmission->board, whole);
         g_free(readmission->reason);
         readmission->reason = g_strdup(why);
     }
     readmission->logged_ms = now;
-    g_warning("server %" G_GUINT64_FORMAT " cannot take part, for %s. It waits until the others "
-              "take it in as a new server, and touches no file before: %s",
+    g_warning("server %" G_GUINT64_FORMAT
+              " cannot participate in the cluster: %s. The files stay unchanged until the cluster "
+              "readmits this server under a new id: %s",
               readmission->self->id, readmission->damage, why);
 }
 
@@ -92,8 +92,8 @@ static bool has_certificate(struct readmission *readmission)
     g_autoptr(tls_credentials) credentials = tls_credentials_read(&files, NULL, &error);
     if (credentials != NULL) return true;
     g_autofree char *why =
-        g_strdup_printf("it would be server %" G_GUINT64_FORMAT ", which needs a certificate for "
-                        "server-%" G_GUINT64_FORMAT ".brood: %s",
+        g_strdup_printf("the new id %" G_GUINT64_FORMAT
+                        " requires a certificate for server-%" G_GUINT64_FORMAT ".brood: %s",
                         readmission->kept->asked_id, readmission->kept->asked_id, error->message);
     report_waiting(readmission, why);
     return false;
@@ -115,8 +115,8 @@ static void on_added(const struct call_response *response, void *data)
     readmission->kept->aside =
         g_strdup_printf("damaged-%s-server-%" G_GUINT64_FORMAT, time, readmission->self->id);
     if (!store(readmission)) return;
-    g_message("the cluster takes server %" G_GUINT64_FORMAT
-              " in again, as server %" G_GUINT64_FORMAT,
+    g_message("the cluster has readmitted server %" G_GUINT64_FORMAT
+              " as server %" G_GUINT64_FORMAT,
               readmission->self->id, readmission->kept->new_id);
     end(readmission, READMISSION_DONE);
 }
@@ -134,22 +134,21 @@ static bool should_request(struct readmission *readmission, const Brood__Cluster
     const Brood__ClusterServer *old = find_server(cluster, readmission->self->id);
     const Brood__ClusterServer *requested = find_server(cluster, readmission->kept->asked_id);
     if (cluster->leader == NULL || cluster->next_server_id == 0) {
-        report_waiting(readmission, "the others have no leader");
+        report_waiting(readmission, "the cluster has no leader");
         return false;
     }
     if (requested != NULL && g_strcmp0(requested->raft, readmission->self->raft) == 0) return true;
     if (old == NULL || old->leaving) {
-        g_warning("server %" G_GUINT64_FORMAT " has been removed from the cluster, and its files "
-                  "are damaged: it ends; a server that is to take its place needs an empty "
-                  "directory and a new --id",
+        g_warning("server %" G_GUINT64_FORMAT
+                  " has been removed from the cluster, and its files are damaged; exiting. A "
+                  "replacement server requires an empty data directory and a new --id",
                   readmission->self->id);
         end(readmission, READMISSION_REMOVED);
         return false;
     }
     if (g_strcmp0(old->raft, readmission->self->raft) != 0) {
-        report_waiting(
-            readmission,
-            "the others know a server of its id at another address: is this its cluster?");
+        report_waiting(readmission, "the cluster has a server with this id at another address; "
+                                    "check that this is the right cluster");
         return false;
     }
     if (readmission->kept->asked_id < cluster->next_server_id) {
@@ -167,9 +166,9 @@ static void on_cluster(const struct call_response *response, void *data)
     if (response->error != NULL) {
         g_autofree char *why =
             response->status > 200
-                ? g_strdup_printf("%s answers with status %u: no quorum, it seems",
+                ? g_strdup_printf("%s responded with status %u; the cluster probably has no quorum",
                                   response->server, response->status)
-                : g_strdup_printf("no answer from %s (%s)", response->server, response->error);
+                : g_strdup_printf("no response from %s (%s)", response->server, response->error);
         report_waiting(readmission, why);
     } else if (should_request(readmission, response->message)) {
         Brood__ServerSelf successor = *readmission->self;
@@ -196,9 +195,9 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
     g_auto(GStrv) addresses = server_identity_other_addresses(identity);
     if (addresses[0] == NULL) {
         error_set(error, ERROR_FAILED,
-                  "%s. No other server is known that could bring it back (--join), and nothing "
-                  "has been changed: put the data directory of a backup in its place, or see with "
-                  "`brood server recover --data-dir %s --show` how far the log can be read",
+                  "%s. No other server is known to recover from (see --join), and nothing was "
+                  "changed. Restore the data directory from a backup, or run 'brood server recover "
+                  "--data-dir %s --show' to see how much of the log is readable",
                   damage, identity->data_dir);
         return READMISSION_FAILED;
     }
@@ -237,8 +236,8 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
     if (self != NULL && self->id == kept->new_id) return true; /* written before a crash */
     if (self == NULL || self->id != kept->old_id)
         return error_set(error, ERROR_FAILED,
-                         "'%s/" IDENTITY_FILE "' is not server %" G_GUINT64_FORMAT "'s", data_dir,
-                         kept->old_id);
+                         "'%s/" IDENTITY_FILE "' does not belong to server %" G_GUINT64_FORMAT,
+                         data_dir, kept->old_id);
     if (!json_file_write(aside, IDENTITY_FILE, &self->base, error)) return false;
     char *cluster = bootstrap_cluster_name(self);
     g_free(self->cluster);
@@ -275,9 +274,9 @@ bool readmission_finish(const char *data_dir, bool *moved, GError **error)
     g_autofree char *path = g_build_filename(data_dir, REJOIN_FILE, NULL);
     if (!raft_directory_move_aside(data_dir, aside, error)) return false;
     if (!write_successor(data_dir, aside, kept, error)) return false;
-    if (unlink(path) != 0) return fail_errno(error, "remove", path);
-    g_message("the damaged files of server %" G_GUINT64_FORMAT " are in '%s'; it is server "
-              "%" G_GUINT64_FORMAT " from now on",
+    if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
+    g_message("the damaged files of server %" G_GUINT64_FORMAT
+              " were moved to '%s'; this server's id is now %" G_GUINT64_FORMAT,
               kept->old_id, aside, kept->new_id);
     *moved = true;
     return true;

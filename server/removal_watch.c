@@ -37,10 +37,11 @@ static void on_cluster(const struct call_response *response, void *data)
     if (g_strcmp0(cluster->cluster_id, watch->cluster_id) != 0) return;
     for (size_t i = 0; i < cluster->n_servers; i++)
         if (!cluster->servers[i]->has_id || cluster->servers[i]->id == watch->id) return;
-    g_warning("server %" G_GUINT64_FORMAT " has been removed from the cluster %s: it ends, and "
-              "must not be started with this data directory again; a server that is to take "
-              "its place needs an empty directory and a new --id",
-              watch->id, watch->cluster_id);
+    g_warning(
+        "server %" G_GUINT64_FORMAT
+        " has been removed from cluster %s; exiting. Do not start it with this data directory "
+        "again. A replacement server requires an empty data directory and a new --id",
+        watch->id, watch->cluster_id);
     server_end_removed(watch->server);
     cluster_client_stop(&watch->client);
 }

@@ -44,7 +44,7 @@ static bool write_pid_file(const char *path, GError **error)
     if (path == NULL) return true;
     snprintf(text, sizeof text, "%ld\n", (long)getpid());
     if (g_file_set_contents(path, text, -1, error)) return true;
-    g_prefix_error(error, "write the pid file: ");
+    g_prefix_error(error, "cannot write the pid file: ");
     return false;
 }
 
@@ -119,7 +119,7 @@ struct server *server_open(const struct server_options *options, GError **error)
     if (server->lock < 0) goto fail;
     status = uv_loop_init(&server->loop);
     if (status != 0) {
-        error_set(error, ERROR_FAILED, "open the event loop: %s", uv_strerror(status));
+        error_set(error, ERROR_FAILED, "cannot create the event loop: %s", uv_strerror(status));
         goto unlock;
     }
     /* Held up for longer, the loop is about to cost this server its leadership. */
@@ -153,7 +153,7 @@ unlock:
 fail:
     mask_signals(SIG_UNBLOCK);
     g_free(server);
-    g_prefix_error(error, "open the server in '%s': ", options->data_dir);
+    g_prefix_error(error, "cannot start the server in '%s': ", options->data_dir);
     return NULL;
 }
 
@@ -174,7 +174,7 @@ static void on_scarcity(struct server *server, const struct disk_state *disk)
     uint64_t now_ms = uv_now(&server->loop);
     if (now_ms < server->scarce_until_ms) return;
     server->scarce_until_ms = now_ms + SCARCE_PAUSE_MS;
-    g_message("hands leadership over, for its disk is full");
+    g_message("transferring leadership because the disk is almost full");
     raft_node_transfer_to(server->node, 0);
 }
 

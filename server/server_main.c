@@ -36,8 +36,8 @@ static struct server_options options_of(const struct config *config)
 {
     uint64_t id = identity_file_id(config->data_dir, (uint64_t)config->id);
     if (id != (uint64_t)config->id) {
-        g_message("the server that was number %" G_GINT64_FORMAT " is number %" G_GUINT64_FORMAT
-                  " since it lost its files",
+        g_message("server %" G_GINT64_FORMAT " was readmitted as server %" G_GUINT64_FORMAT
+                  " after its files were damaged",
                   config->id, id);
     }
     return (struct server_options){.id = id,
@@ -103,8 +103,8 @@ static bool open_server(struct run *run, GError **error)
     if (config_is_closed(run->config)) {
         run->https = run->options.peers.credentials;
     } else if (run->config->tls_for_raft_only) {
-        g_warning("the certificate names no host, so it protects Raft alone: the API is open to "
-                  "every user of this machine");
+        g_warning("the certificate contains no host name, so TLS protects only Raft traffic; the "
+                  "API is open to every user of this machine");
     }
     run->server = server_open(&run->options, error);
     return run->server != NULL;
@@ -214,13 +214,13 @@ static int open_and_serve(struct run *run, GError **error)
     if (!open_identity(run, error) || !open_http(run, error)) return EXIT_FAILURE;
     /* HTTP is served from now on. /readyz reports whether it has a cluster, which needs other
      * servers. */
-    brood_notify("READY=1\nSTATUS=waits for its cluster");
+    brood_notify("READY=1\nSTATUS=waiting for the cluster");
     if (!first_start_wait(run->identity, (unsigned)run->config->bootstrap_expect, error))
         return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
     if (!start_raft(run, error))
         return error_is(*error, ERROR_DAMAGED) ? await_readmission(run, error) : EXIT_FAILURE;
-    brood_notify("STATUS=takes part in its cluster");
-    g_message("server %" G_GUINT64_FORMAT " serves %s://%s", run->options.id,
+    brood_notify("STATUS=running as a cluster member");
+    g_message("server %" G_GUINT64_FORMAT " is listening on %s://%s", run->options.id,
               tls_scheme(run->https), run->config->http);
     run->removal_watch = removal_watch_open(run->server, run->identity, &run->tokens,
                                             PACKAGE_VERSION, run->config->secret_keys, error);
@@ -236,7 +236,7 @@ int server_main(const struct config *config, GError **error)
     mallopt(M_MMAP_THRESHOLD, 512 * 1024);
     mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
     if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
-        fail_errno(error, "cannot make the data directory", config->data_dir);
+        fail_errno(error, "cannot create the data directory", config->data_dir);
         return EXIT_FAILURE;
     }
     int exit_code;

@@ -13,7 +13,8 @@ static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GErro
     g_autofree char *text = NULL;
     struct fault fault;
     if (small_file_is_public(path)) {
-        fault_set(&fault, FAULT_INVALID, "", "every user has access to it; chmod 600");
+        fault_set(&fault, FAULT_INVALID, "",
+                  "the file is accessible to all users; run 'chmod 600' on it");
     } else if ((text = small_file_read(path, error)) == NULL) {
         g_prefix_error(error, "--admin-token-file: ");
         return false;

@@ -19,19 +19,19 @@
 static int lock_directory(const char *data_dir, GError **error)
 {
     if (g_mkdir_with_parents(data_dir, 0700) != 0) {
-        fail_errno(error, "make the data directory", data_dir);
+        fail_errno(error, "cannot create the data directory", data_dir);
         return -1;
     }
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
     int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (lock < 0) {
-        fail_errno(error, "open the lock", path);
+        fail_errno(error, "cannot open the lock file", path);
         return -1;
     }
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) {
         if (errno == EWOULDBLOCK)
             error_set(error, ERROR_FAILED, "another server uses the data directory '%s'", data_dir);
-        else fail_errno(error, "lock", path);
+        else fail_errno(error, "cannot lock", path);
         close(lock);
         return -1;
     }
@@ -86,7 +86,7 @@ static bool remove_log_up_to(const char *files, uint64_t index, GError **error)
         bool closed = sscanf(name, "%llu-%llu%n", &first, &last, &used) == 2 && name[used] == '\0';
         if (!closed || first > index) continue;
         g_autofree char *path = g_build_filename(files, name, NULL);
-        if (unlink(path) != 0) return fail_errno(error, "remove", path);
+        if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
     }
     return new_file_sync_folder(files, error);
 }
@@ -100,13 +100,13 @@ static bool finish_install(const char *data_dir, GError **error)
     unsigned long long term, index;
     if (!g_file_get_contents(path, &text, NULL, &problem)) {
         if (error_is(problem, ERROR_NOT_FOUND)) return true;
-        g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
+        g_propagate_prefixed_error(error, g_steal_pointer(&problem), "cannot read '%s': ", path);
         return false;
     }
     bool interrupted =
         sscanf(text, "%llu %llu", &term, &index) == 2 && has_snapshot_of(files, term, index);
     if (interrupted && !remove_log_up_to(files, index, error)) return false;
-    if (unlink(path) != 0) return fail_errno(error, "remove", path);
+    if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
     return new_file_sync_folder(files, error);
 }
 
@@ -168,26 +168,23 @@ bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *
     if (g_key_file_load_from_file(keys, path, G_KEY_FILE_NONE, &problem)) {
         if (!mark_from_keys(keys, &found))
             return error_set(error, ERROR_INVALID,
-                             "'%s' is damaged: a server's id, address and phase are not all there",
-                             path);
+                             "'%s' is damaged: the server id, address or phase is missing", path);
         if (g_key_file_get_integer(keys, MARK_GROUP, "format", NULL) < STATE_FORMAT_OLDEST)
-            return error_set(
-                error, ERROR_INVALID,
-                "'%s' was written by an older build of brood, whose format this one cannot "
-                "read: run `brood export` with that build, and apply the result to a new "
-                "cluster",
-                data_dir);
+            return error_set(error, ERROR_INVALID,
+                             "'%s' was written by an older build of brood in a format that this "
+                             "build cannot read; run 'brood export' with the older build, and "
+                             "apply the result to a new cluster",
+                             data_dir);
     } else if (!error_is(problem, ERROR_NOT_FOUND)) {
-        g_propagate_prefixed_error(error, g_steal_pointer(&problem), "read '%s': ", path);
+        g_propagate_prefixed_error(error, g_steal_pointer(&problem), "cannot read '%s': ", path);
         return false;
     } else {
         g_autofree char *file = first_file(data_dir);
         if (file != NULL)
-            return error_set(
-                error, ERROR_INVALID,
-                "'%s' is missing although '%s/raft' holds '%s': whose log that is cannot be "
-                "told",
-                path, data_dir, file);
+            return error_set(error, ERROR_INVALID,
+                             "'%s' is missing although '%s/raft' contains '%s'; cannot determine "
+                             "which server this log belongs to",
+                             path, data_dir, file);
     }
     *mark = found;
     return true;
@@ -209,7 +206,7 @@ char *raft_directory_files(const char *data_dir, GError **error)
 {
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     if (mkdir(files, 0700) != 0 && errno != EEXIST) {
-        fail_errno(error, "make", files);
+        fail_errno(error, "cannot create", files);
         return NULL;
     }
     if (!new_file_sync_folder(data_dir, error)) return NULL;
@@ -221,12 +218,12 @@ static bool move_into(const char *data_dir, const char *name, const char *into, 
     g_autofree char *from = g_build_filename(data_dir, name, NULL);
     g_autofree char *to = g_build_filename(into, name, NULL);
     if (rename(from, to) == 0 || errno == ENOENT) return true;
-    return fail_errno(error, "move aside", from);
+    return fail_errno(error, "cannot move", from);
 }
 
 bool raft_directory_move_aside(const char *data_dir, const char *into, GError **error)
 {
-    if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "make", into);
+    if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "cannot create", into);
     return move_into(data_dir, "raft", into, error) &&
            move_into(data_dir, "raft.mark", into, error) && new_file_sync_folder(into, error) &&
            new_file_sync_folder(data_dir, error);
@@ -272,7 +269,7 @@ bool raft_directory_empty_files(const char *data_dir, GError **error)
     if (directory == NULL) return false;
     while ((name = g_dir_read_name(directory)) != NULL) {
         g_autofree char *path = g_build_filename(files, name, NULL);
-        if (unlink(path) != 0) return fail_errno(error, "remove", path);
+        if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
     }
     return new_file_sync_folder(files, error);
 }

@@ -151,7 +151,7 @@ static void add_entry(void *data, const struct raft_segment_entry *entry)
     }
     if (entry->type != TYPE_CONFIGURATION || reading->index <= found->members_index) return;
     if (!raft_members_read(entry->data, entry->size, &check)) {
-        note_damage(reading, "the log", "the members of the cluster cannot be read");
+        note_damage(reading, "the log", "the list of cluster members is invalid");
         return;
     }
     g_ptr_array_set_size(found->members, 0);
@@ -193,12 +193,9 @@ static bool read_segment(struct reading *reading, const struct segment *segment)
     static const uint8_t nothing[1];
     const char *fault =
         raft_segment_read(start != NULL ? start : nothing, size, segment->open, add_entry, reading);
-    if (fault != NULL) {
-        note_damage(reading, segment->name, fault);
-    } else if (!segment->open && reading->index != segment->last) {
-        note_damage(reading, segment->name,
-                    "it holds another number of entries than its name says");
-    }
+    if (fault != NULL) note_damage(reading, segment->name, fault);
+    else if (!segment->open && reading->index != segment->last)
+        note_damage(reading, segment->name, "the number of entries does not match the file name");
     return true;
 }
 
@@ -212,7 +209,7 @@ static bool read_metadata(struct reading *reading)
         gsize size;
         const uint8_t *start = g_bytes_get_data(bytes, &size);
         if (!raft_metadata_read(start, size, &each[i]))
-            note_damage(reading, names[i], "it holds no term and no vote");
+            note_damage(reading, names[i], "the file contains no valid term and vote");
     }
     const char *fault = raft_metadata_choose(&each[0], &each[1], &chosen);
     if (fault != NULL) note_damage(reading, "metadata1, metadata2", fault);
@@ -254,14 +251,14 @@ static bool read_segments(struct reading *reading)
             reading->index = behind ? segment->first - 1 : snapshot;
         }
         if (!segment->open && segment->first != reading->index + 1)
-            note_damage(reading, segment->name, "the entries before it are missing");
+            note_damage(reading, segment->name, "earlier log entries are missing");
         /* What follows a damaged one has no known place in the log. */
         if (reading->found->damage != NULL) return true;
         if (!read_segment(reading, segment)) return false;
     }
     if (start < reading->segments->len && reading->index < reading->found->snapshot_index &&
         reading->found->damage == NULL) {
-        note_damage(reading, "the log", "it ends before the newest snapshot");
+        note_damage(reading, "the log", "the last entry is older than the newest snapshot");
     }
     return true;
 }
@@ -271,9 +268,10 @@ static void check_term(struct reading *reading)
     const struct raft_files *found = reading->found;
     bool log = found->last_index > 0;
     if (log && !found->has_term)
-        note_damage(reading, "metadata1, metadata2", "the term and the vote are lost");
+        note_damage(reading, "metadata1, metadata2", "the term and the vote are missing");
     else if (log && found->last_term > found->term)
-        note_damage(reading, "metadata1, metadata2", "the term is older than the log's");
+        note_damage(reading, "metadata1, metadata2",
+                    "the stored term is older than the last log entry");
 }
 
 bool raft_files_read(const char *files, struct raft_files *found, GError **error)

@@ -81,8 +81,8 @@ void raft_guard_check(struct raft_guard *guard)
     const char *address = NULL;
     if (state == RAFT_UNAVAILABLE) {
         const char *detail = raft_errmsg(guard->raft);
-        raft_guard_freeze(guard, "libraft has stopped itself",
-                          detail[0] != '\0' ? detail : "it gives no reason");
+        raft_guard_freeze(guard, "libraft has shut down",
+                          detail[0] != '\0' ? detail : "reason unknown");
         return;
     }
     raft_leader(guard->raft, &leader, &address);

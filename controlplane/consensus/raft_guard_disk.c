@@ -17,7 +17,7 @@ static int guard_set_term(struct raft_io *io, raft_term term)
 {
     struct raft_guard *guard = raft_guard_of(io);
     int status = guard->original.set_term(io, term);
-    if (status != 0) guard_freeze_disk(guard, "the term could not be stored", status);
+    if (status != 0) guard_freeze_disk(guard, "cannot store the Raft term", status);
     return status;
 }
 
@@ -25,7 +25,7 @@ static int guard_set_vote(struct raft_io *io, raft_id id)
 {
     struct raft_guard *guard = raft_guard_of(io);
     int status = guard->original.set_vote(io, id);
-    if (status != 0) guard_freeze_disk(guard, "the vote could not be stored", status);
+    if (status != 0) guard_freeze_disk(guard, "cannot store the Raft vote", status);
     return status;
 }
 
@@ -61,8 +61,8 @@ static void guard_on_rolled_back(struct raft_guard *guard)
 {
     if (!guard->members_rolled_back) return;
     raft_guard_count(guard, RAFT_GUARD_H10);
-    raft_guard_freeze(guard, "a change of the cluster's members was taken back",
-                      "this server restarts with those that are left");
+    raft_guard_freeze(guard, "a cluster membership change was rolled back",
+                      "this server will restart with the previous membership");
 }
 
 /* H19: libraft adopts new members only if it is still a follower when their write completes. A
@@ -71,8 +71,8 @@ static void guard_on_members(struct raft_guard *guard, const struct guarded_appe
 {
     if (!append->changes_members || guard->raft->state == RAFT_FOLLOWER) return;
     if (!raft_guard_intervene(guard, RAFT_GUARD_H19)) return;
-    raft_guard_freeze(guard, "a change of the cluster's members was stored during an election",
-                      "this server restarts with those in its log");
+    raft_guard_freeze(guard, "a cluster membership change was stored during an election",
+                      "this server will restart with the membership in its log");
 }
 
 static void guard_append_done(struct raft_io_append *request, int status)
@@ -87,7 +87,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
         guard_append_cancel(append);
         return;
     }
-    if (status != 0) guard_freeze_disk(guard, "writing the log failed", status);
+    if (status != 0) guard_freeze_disk(guard, "cannot write the Raft log", status);
     guard_on_members(guard, append);
     if (guard->frozen) {
         guard_withhold(append);
@@ -133,7 +133,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     guard_on_rolled_back(guard);
     if (status == 0) return 0;
     guard->writing--;
-    guard_freeze_disk(guard, "a write to the log was refused", status);
+    guard_freeze_disk(guard, "cannot start a write to the Raft log", status);
     if (guard->frozen) {
         guard_withhold(append);
         return 0;
@@ -157,7 +157,7 @@ static int guard_truncate(struct raft_io *io, raft_index index)
     int status = guard->original.truncate(io, index);
     guard->truncating = guard->truncating || status == 0;
     if (status != 0) {
-        guard_freeze_disk(guard, "the log could not be shortened", status);
+        guard_freeze_disk(guard, "cannot truncate the Raft log", status);
     } else if (guard->handled.active && index <= guard->unsettled &&
                raft_guard_enabled(RAFT_GUARD_H10)) {
         guard->members_rolled_back = true;
@@ -173,7 +173,7 @@ void raft_guard_watch_writes(struct raft_guard *guard)
     guard->waited_ticks++;
     if (guard->waited_ticks < WRITE_LIMIT_MS / guard->tick_ms) return;
     raft_guard_count(guard, RAFT_GUARD_H16);
-    raft_guard_freeze(guard, "a write to the log has not completed in 10 seconds",
+    raft_guard_freeze(guard, "a write to the Raft log timed out after 10s",
                       "the disk is hung or too slow, or its file system lacks fallocate (as ext3 "
                       "does), which makes every new segment slow to create");
 }
@@ -224,7 +224,7 @@ static void guard_put_done(struct raft_io_snapshot_put *request, int status)
         guard_put_finish(put, status);
         return;
     }
-    if (status != 0) guard_freeze_install(guard, "installing a snapshot failed", status);
+    if (status != 0) guard_freeze_install(guard, "cannot install a snapshot", status);
     if (guard->frozen) {
         guard_put_withhold(put);
         return;
@@ -254,7 +254,7 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
     int status =
         guard->original.snapshot_put(io, trailing, &put->request, snapshot, guard_put_done);
     if (status != 0 && put->install) {
-        guard_freeze_install(guard, "installing a snapshot was refused", status);
+        guard_freeze_install(guard, "cannot start installing a snapshot", status);
         if (guard->frozen) {
             guard_put_withhold(put);
             return 0;
@@ -321,7 +321,7 @@ static struct raft_guard *guard_of_fsm(struct raft_fsm *fsm)
 
 static const char *why_refused(int status)
 {
-    return status == FSM_TOO_NEW ? FSM_TOO_NEW_TEXT : "it is damaged";
+    return status == FSM_TOO_NEW ? FSM_TOO_NEW_TEXT : "the data is damaged";
 }
 
 static int guard_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
@@ -329,8 +329,7 @@ static int guard_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buffe
     struct raft_guard *guard = guard_of_fsm(fsm);
     *result = NULL;
     int status = guard->machine->apply(guard->machine, buffer, result);
-    if (status != 0)
-        raft_guard_freeze(guard, "an entry of the log cannot be applied", why_refused(status));
+    if (status != 0) raft_guard_freeze(guard, "cannot apply a Raft log entry", why_refused(status));
     else raft_guard_catch_up_applied(guard);
     return status;
 }
@@ -368,7 +367,7 @@ static int guard_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buffer)
     int status = guard->machine->restore(guard->machine, buffer);
     guard->restore_failed = status != 0;
     if (status != 0 && raft_guard_intervene(guard, RAFT_GUARD_H5))
-        raft_guard_freeze(guard, "a snapshot cannot be restored", why_refused(status));
+        raft_guard_freeze(guard, "cannot restore a snapshot", why_refused(status));
     return status;
 }
 

@@ -52,10 +52,10 @@ static bool copy_data(int from, int to)
 static bool copy_file(const char *source, const char *target, GError **error)
 {
     int from = open(source, O_RDONLY | O_CLOEXEC);
-    if (from < 0) return fail_errno(error, "read", source);
+    if (from < 0) return fail_errno(error, "cannot read", source);
     int to = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool done = to >= 0 && copy_data(from, to);
-    if (!done) fail_errno(error, "copy", source);
+    if (!done) fail_errno(error, "cannot copy", source);
     close(from);
     if (to >= 0) close(to);
     return done;
@@ -103,7 +103,7 @@ static void loaded_clear(struct loaded *loaded)
 
 static bool fail_raft(GError **error, int status, const char *path, const char *detail)
 {
-    return error_set(error, ERROR_FAILED, "load the log in '%s': %s%s%s", path,
+    return error_set(error, ERROR_FAILED, "cannot load the log in '%s': %s%s%s", path,
                      raft_strerror(status), detail[0] != '\0' ? ": " : "", detail);
 }
 
@@ -117,7 +117,9 @@ static bool load_copy(const char *path, const struct raft_directory_mark *mark,
 {
     uv_loop_t loop;
     int status = uv_loop_init(&loop);
-    if (status != 0) return error_set(error, ERROR_FAILED, "open a loop: %s", uv_strerror(status));
+    if (status != 0)
+        return error_set(error, ERROR_FAILED, "cannot create an event loop: %s",
+                         uv_strerror(status));
     struct raft_uv_transport transport = raft_alone_transport();
     struct raft_io io = {0};
     status = raft_uv_init(&io, &loop, path, &transport);
@@ -172,7 +174,7 @@ static bool digest(const struct state *state, struct raft_inspect *report, GErro
     const char *broken = state_check_invariants(state);
     if (broken != NULL)
         return error_set(error, ERROR_FAILED,
-                         "at index %" G_GUINT64_FORMAT " the state breaks its rules: %s",
+                         "at index %" G_GUINT64_FORMAT " the state violates an invariant: %s",
                          report->applied_index, broken);
     struct snapshot *snapshot = snapshot_take(state);
     g_autoptr(GByteArray) bytes = snapshot_serialise(snapshot);
@@ -217,8 +219,8 @@ static bool measure(const struct loaded *loaded, uint64_t index, struct raft_ins
         return true;
     return error_set(error, ERROR_FAILED,
                      "index %" G_GUINT64_FORMAT
-                     " cannot be told: there is a snapshot of %" G_GUINT64_FORMAT
-                     ", and the log ends with %" G_GUINT64_FORMAT,
+                     " is out of range: the snapshot is at index %" G_GUINT64_FORMAT
+                     ", and the log ends at index %" G_GUINT64_FORMAT,
                      index, report->snapshot_index, last);
 }
 
@@ -230,7 +232,7 @@ static bool inspect_locked(const char *data_dir, uint64_t index, struct raft_ins
     struct raft_inspect found = {0};
     if (!raft_directory_read_mark(data_dir, &mark, error)) return false;
     if (mark.phase != RAFT_DIRECTORY_INITIALISED)
-        return error_set(error, ERROR_FAILED, "no server has ever run there");
+        return error_set(error, ERROR_FAILED, "no server has ever run in this directory");
     found.id = mark.id;
     g_strlcpy(found.address, mark.address, sizeof found.address);
     if (!load(data_dir, &mark, &loaded, error)) return false;
@@ -246,12 +248,12 @@ bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_in
     bool done = false;
     int lock = -1;
     if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) /* the lock would make it */
-        error_set(error, ERROR_NOT_FOUND, "there is no such directory");
+        error_set(error, ERROR_NOT_FOUND, "no such directory");
     else lock = raft_directory_lock(data_dir, error);
     if (lock >= 0) {
         done = inspect_locked(data_dir, index, report, error);
         close(lock);
     }
-    if (!done) g_prefix_error(error, "check '%s': ", data_dir);
+    if (!done) g_prefix_error(error, "cannot check '%s': ", data_dir);
     return done;
 }

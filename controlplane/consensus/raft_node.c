@@ -81,7 +81,7 @@ static void node_installing(void *data, uint64_t term, uint64_t index)
     const struct raft_node *node = data;
     g_autoptr(GError) error = NULL;
     if (!raft_directory_note_install(node->data_dir, term, index, &error))
-        g_warning("the installation of a snapshot could not be noted: %s", error->message);
+        g_warning("cannot record the installation of a snapshot: %s", error->message);
 }
 
 /* The loop's own time stands still during a turn. */
@@ -220,7 +220,7 @@ uint8_t *raft_node_entry_new(size_t size)
 {
     size_t padded = (size + 7) & ~(size_t)7;
     uint8_t *entry = raft_malloc(padded);
-    if (entry == NULL) g_error("no memory for an entry of %zu bytes", padded);
+    if (entry == NULL) g_error("cannot allocate %zu bytes for a log entry", padded);
     memset(entry, 0, padded);
     return entry;
 }
@@ -273,7 +273,7 @@ static void trial_done(uv_work_t *work, int status)
         raft_node_maybe_closed(node);
     } else if (status == 0 && node->disk_works && !node->recovery_reported) {
         node->recovery_reported = true;
-        g_warning("the disk takes writes again: this process ends, to be restarted");
+        g_warning("the disk is writable again; exiting so that the server can be restarted");
         uv_timer_stop(&node->trial_timer);
         if (node->hooks.recovered) node->hooks.recovered(node->hooks.data);
     }
@@ -384,7 +384,7 @@ static struct change *change_begin(struct raft_node *node, raft_node_change_done
 static bool change_begun(struct raft_node *node, int status)
 {
     if (status == 0) return true;
-    g_warning("the members of the cluster cannot be changed: %s", raft_strerror(status));
+    g_warning("cannot change the cluster membership: %s", raft_strerror(status));
     g_clear_pointer(&node->change, g_free);
     return false;
 }
@@ -455,7 +455,7 @@ void raft_node_call_hooks(struct raft_node *node)
     }
     if (node->failure != NULL && !node->failure_reported) {
         node->failure_reported = true;
-        g_warning("takes no part in raft any more: %s", node->failure);
+        g_warning("this server has stopped participating in Raft: %s", node->failure);
         uv_timer_start(&node->trial_timer, trial_due, DISK_TRIAL_MS, DISK_TRIAL_MS);
         if (node->hooks.failed) node->hooks.failed(node->hooks.data, node->failure);
     }

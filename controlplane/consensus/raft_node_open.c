@@ -30,22 +30,21 @@ static bool node_check_mark(const struct raft_node_options *options,
 {
     if (mark->phase != RAFT_DIRECTORY_INITIALISED) return true;
     if (mark->recovering && !options->alone)
-        return error_set(
-            error, ERROR_FAILED,
-            "'%s' was being recovered, which was interrupted: repeat `brood server recover "
-            "--data-dir %s --yes`",
-            options->data_dir, options->data_dir);
+        return error_set(error, ERROR_FAILED,
+                         "the recovery of '%s' was interrupted; run 'brood server recover "
+                         "--data-dir %s --yes' again",
+                         options->data_dir, options->data_dir);
     if (mark->id != options->id)
         return error_set(error, ERROR_FAILED,
                          "the data directory '%s' belongs to server %" G_GUINT64_FORMAT
-                         ", not to %" G_GUINT64_FORMAT,
+                         ", not to server %" G_GUINT64_FORMAT,
                          options->data_dir, mark->id, options->id);
     if (strcmp(mark->address, options->address) != 0)
         return error_set(
             error, ERROR_FAILED,
-            "server %" G_GUINT64_FORMAT " is known to the others as %s: it cannot be "
-            "started as %s; should they be lost for good, `brood server recover` takes "
-            "new addresses",
+            "server %" G_GUINT64_FORMAT
+            " is registered in the cluster as %s and cannot be started as %s; if all other servers "
+            "are permanently lost, run 'brood server recover' to set new addresses",
             mark->id, mark->address, options->address);
     return true;
 }
@@ -66,7 +65,7 @@ static bool node_check_files(const struct raft_node *node, const struct raft_dir
     bool whole = found.damage == NULL && !lost;
     if (!whole) {
         fail_damaged(error, node->data_dir,
-                     found.damage != NULL ? found.damage : "the term and the vote are lost");
+                     found.damage != NULL ? found.damage : "the term and the vote are missing");
     }
     raft_files_clear(&found);
     return whole;
@@ -105,7 +104,8 @@ static bool node_bootstrap(struct raft_node *node, const struct raft_node_option
     if (options->bootstrap == NULL) {
         /* A joining server stores a term before it runs, so that its loss can be detected. */
         status = node->io.set_term(&node->io, 1);
-        return status == 0 || fail_raft(error, status, "write the first term", node->io.errmsg);
+        return status == 0 ||
+               fail_raft(error, status, "cannot write the initial term", node->io.errmsg);
     }
     raft_configuration_init(&members);
     for (size_t i = 0; i < options->bootstrap_count && status == 0; i++) {
@@ -114,7 +114,8 @@ static bool node_bootstrap(struct raft_node *node, const struct raft_node_option
     }
     if (status == 0) status = raft_bootstrap(&node->raft, &members);
     raft_configuration_close(&members);
-    return status == 0 || fail_raft(error, status, "write the first members", node->io.errmsg);
+    return status == 0 ||
+           fail_raft(error, status, "cannot write the initial membership", node->io.errmsg);
 }
 
 static bool node_initialise(struct raft_node *node, const struct raft_node_options *options,
@@ -185,7 +186,7 @@ static bool node_open_io(struct raft_node *node, const struct raft_node_options 
     int status = raft_uv_init(&node->io, node->loop, node->files, transport);
     if (status != 0) {
         peer_stream_free(node->peers);
-        return fail_raft(error, status, "open the directory", node->io.errmsg);
+        return fail_raft(error, status, "cannot open the directory", node->io.errmsg);
     }
     /* As the library's own header allows: its async_work runs in libuv's threads. Snapshots are
      * serialised there. */
@@ -227,7 +228,7 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
 {
     struct raft_guard_hooks hooks = raft_node_guard_hooks(node);
     int status = raft_init(&node->raft, &node->io, fsm_raft(node->fsm), options->id, node->address);
-    if (status != 0) return fail_raft(error, status, "open the log", node->io.errmsg);
+    if (status != 0) return fail_raft(error, status, "cannot open the log", node->io.errmsg);
     node->raft.tracer->emit = log_raft_trace; /* its raft_io shares this tracer */
     node->guard = raft_guard_new(&node->raft, &node->io, &hooks);
     node_set(node, options);
@@ -238,10 +239,11 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
             const char *detail = raft_errmsg(&node->raft);
             if (detail[0] == '\0' && node->peers != NULL) detail = peer_stream_error(node->peers);
             if (status == FSM_TOO_NEW) detail = FSM_TOO_NEW_TEXT;
-            started = is_load_damage(status, detail)
-                          ? fail_damaged(error, node->data_dir,
-                                         detail[0] != '\0' ? detail : raft_strerror(status))
-                          : fail_raft(error, status, "load the log and listen", detail);
+            started =
+                is_load_damage(status, detail)
+                    ? fail_damaged(error, node->data_dir,
+                                   detail[0] != '\0' ? detail : raft_strerror(status))
+                    : fail_raft(error, status, "cannot load the log or listen for peers", detail);
         }
     }
     node->started = started;
@@ -322,7 +324,7 @@ struct raft_node *raft_node_open(const struct raft_node_options *options,
 close_io:
     node_close_io(node);
 free_node:
-    g_prefix_error(error, "start raft in '%s' at %s: ", options->data_dir, options->address);
+    g_prefix_error(error, "cannot start Raft in '%s' at %s: ", options->data_dir, options->address);
     node_release(node);
     return NULL;
 }
@@ -365,7 +367,7 @@ static void node_raft_closed(struct raft *raft)
 static void node_close_overdue(uv_timer_t *timer)
 {
     const struct raft_node *node = timer->data;
-    g_warning("raft could not be closed within %d ms; the process ends as it is", CLOSE_LIMIT_MS);
+    g_warning("Raft shutdown timed out after %d ms; exiting anyway", CLOSE_LIMIT_MS);
     log_flush();
     _exit(node->overdue_code);
 }

@@ -92,7 +92,7 @@ void raft_node_snapshot_put(void *data, int status)
     if (status != 0) {
         snapshots->failed_ms = raft_node_now_ms();
         /* libraft keeps the detail to itself; `io.errmsg` is about something earlier. */
-        g_warning("a snapshot could not be written to '%s', and is tried again: %s", node->data_dir,
+        g_warning("cannot write a snapshot to '%s', will retry: %s", node->data_dir,
                   raft_strerror(status));
         return;
     }

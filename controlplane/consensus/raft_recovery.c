@@ -79,7 +79,7 @@ static bool write_members(uv_loop_t *loop, const char *files,
         }
     }
     if (status != 0) {
-        error_set(error, ERROR_FAILED, "write the only member into the log: %s: %s",
+        error_set(error, ERROR_FAILED, "cannot write the new membership to the log: %s: %s",
                   raft_strerror(status), io.errmsg);
     }
     raft_uv_close(&io);
@@ -164,7 +164,7 @@ static bool begin_era(struct recovery *recovery, const struct raft_directory_mar
     uv_close((uv_handle_t *)&recovery->limit, NULL);
     if (proposed && !recovery->failed && !recovery->lost) return true;
     return error_set(error, ERROR_FAILED,
-                     "the new era could not be written into the log: repeat it");
+                     "cannot record the recovery in the log; run the command again");
 }
 
 static bool settle_state(uv_loop_t *loop, const char *data_dir,
@@ -205,7 +205,7 @@ static bool read_term(const char *files, uint64_t *term, GError **error)
         error_set(error, ERROR_FAILED, "the log is damaged: %s", found.damage);
     } else if (!good) {
         error_set(error, ERROR_FAILED,
-                  "'%s' has neither a log nor a snapshot: there is nothing to recover", files);
+                  "nothing to recover: '%s' contains neither a log nor a snapshot", files);
     }
     raft_files_clear(&found);
     return good;
@@ -310,7 +310,7 @@ static bool write_snapshot(uv_loop_t *loop, const char *files,
         uv_run(loop, UV_RUN_DEFAULT);
     }
     if (status != 0) {
-        error_set(error, ERROR_FAILED, "write the state to '%s': %s: %s", files,
+        error_set(error, ERROR_FAILED, "cannot write the state to '%s': %s: %s", files,
                   raft_strerror(status), writing.io.errmsg);
     }
     raft_uv_close(&writing.io);

@@ -39,11 +39,11 @@ uint32_t raft_crc32(const uint8_t *bytes, size_t size, uint32_t crc)
 
 /* Why a batch cannot be read. */
 enum { WHOLE, CUT, EMPTY, BAD_HEADER, BAD_DATA };
-static const char *const batch_faults[] = {
-    [CUT] = "it ends within a batch",
-    [EMPTY] = "a batch is empty",
-    [BAD_HEADER] = "a batch's header does not fit its checksum",
-    [BAD_DATA] = "a batch's entries do not fit their checksum"};
+static const char *const batch_faults[] = {[CUT] = "the file ends in the middle of a batch",
+                                           [EMPTY] = "a batch is empty",
+                                           [BAD_HEADER] = "checksum mismatch in a batch header",
+                                           [BAD_DATA] =
+                                               "checksum mismatch in the entries of a batch"};
 
 /* Before a checksum is computed: does it look like one at all? */
 static bool is_plausible(const uint8_t *headers, uint64_t count, uint64_t *data_size)
@@ -113,9 +113,9 @@ const char *raft_segment_read(const uint8_t *bytes, size_t size, bool open,
 {
     size_t at = WORD, batch_size;
     if (open && only_zeros(bytes, size)) return NULL;
-    if (size < WORD) return "it is too short";
-    if (get64(bytes) != FORMAT) return "it is of no known format";
-    if (!open && size == WORD) return "it is empty";
+    if (size < WORD) return "the file is too short";
+    if (get64(bytes) != FORMAT) return "unknown file format";
+    if (!open && size == WORD) return "the file is empty";
     while (at < size) {
         int found = check_batch(bytes + at, size - at, &batch_size);
         if (found != WHOLE) {
@@ -151,7 +151,7 @@ const char *raft_metadata_choose(const struct raft_metadata *one, const struct r
     if (newer->version == 0) return NULL;
     if ((one->version != 0 && one->version % 2 != 1) || two->version % 2 != 0 ||
         older->version != newer->version - 1 || older->term > newer->term) {
-        return "one of the two files with the term and the vote is missing or old";
+        return "one of the two files that store the term and the vote is missing or outdated";
     }
     return NULL;
 }
@@ -179,15 +179,15 @@ bool raft_members_read(const uint8_t *bytes, size_t size,
 const char *raft_snapshot_meta_read(const uint8_t *bytes, size_t size, uint64_t *members_index,
                                     const struct raft_members_visitor *visitor)
 {
-    if (size < 4 * WORD || get64(bytes) != FORMAT) return "it is of no known format";
+    if (size < 4 * WORD || get64(bytes) != FORMAT) return "unknown file format";
     uint64_t members_size = get64(bytes + 3 * WORD);
-    if (members_size == 0 || members_size > size - 4 * WORD) return "it is too short";
+    if (members_size == 0 || members_size > size - 4 * WORD) return "the file is too short";
     uint32_t crc = raft_crc32(bytes + 2 * WORD, 2 * WORD, 0);
     crc = raft_crc32(bytes + 4 * WORD, (size_t)members_size, crc);
-    if (crc != (uint32_t)get64(bytes + WORD)) return "it does not fit its checksum";
+    if (crc != (uint32_t)get64(bytes + WORD)) return "checksum mismatch";
     *members_index = get64(bytes + 2 * WORD);
     if (!raft_members_read(bytes + 4 * WORD, (size_t)members_size, visitor))
-        return "it holds no members";
+        return "the file contains no valid list of members";
     return NULL;
 }
 
@@ -219,7 +219,7 @@ static uint64_t lz4_block_content_size(const uint8_t *block, size_t size)
 
 const char *raft_snapshot_data_check(const uint8_t *bytes, size_t size)
 {
-    static const char cut[] = "it does not end where it should";
+    static const char cut[] = "the file is truncated or has trailing data";
     size_t at = 7; /* magic number, flags, block descriptor, header checksum */
     if (size < at || get32(bytes) != LZ4_MAGIC) return NULL;
     bool block_checksums = bytes[4] & 0x10, content_checksum = bytes[4] & 0x04;
@@ -238,6 +238,7 @@ const char *raft_snapshot_data_check(const uint8_t *bytes, size_t size)
         at += block + (block_checksums ? 4 : 0);
     }
     if (at + (content_checksum ? 4 : 0) != size) return cut;
-    return has_content_size && content != get64(bytes + 6) ? "its content has the wrong size"
-                                                           : NULL;
+    return has_content_size && content != get64(bytes + 6)
+               ? "the uncompressed content has the wrong size"
+               : NULL;
 }

@@ -96,8 +96,8 @@ static void evaluate(struct evaluation *evaluation, const struct node_record *no
     if (children < BAD_NODE_CHILDREN) return;
     commands_add_node_change(
         evaluation->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-        g_strdup_printf("%u children failed here lately and run elsewhere (%s%s): "
-                        "nothing new is placed here for a while",
+        g_strdup_printf("%u children recently failed on this node but run on other nodes (%s%s); "
+                        "new children are temporarily not placed here",
                         children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
 }
 

@@ -98,8 +98,8 @@ static enum bootstrap_decision find_duplicate(const Brood__ServerSelf *a,
     }
     if (a->id != b->id && (same_raft || same_http)) {
         return refuse(reason, size,
-                      "the servers %" G_GUINT64_FORMAT " and %" G_GUINT64_FORMAT
-                      " both say that their --%s is %s",
+                      "servers %" G_GUINT64_FORMAT " and %" G_GUINT64_FORMAT
+                      " have the same --%s address, %s",
                       a->id, b->id, same_raft ? "raft" : "http", same_raft ? a->raft : a->http);
     }
     return BOOTSTRAP_WAIT;
@@ -138,18 +138,17 @@ static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool wri
     if (other->id == self->id) return BOOTSTRAP_WAIT;
     if (known && (!written || (initialised && self->n_members == 0))) {
         return refuse(reason, size,
-                      "server %" G_GUINT64_FORMAT " knows server %" G_GUINT64_FORMAT
-                      " already, but this data directory does not hold what it must have written: "
-                      "it was lost. A server "
-                      "that forgot its votes must not come back under its old id",
+                      "server %" G_GUINT64_FORMAT " already knows server %" G_GUINT64_FORMAT
+                      ", but the data of that server is missing from this data directory; a server "
+                      "that has lost its data must not rejoin under its old id",
                       other->id, self->id);
     }
     if (known || !initialised) return BOOTSTRAP_WAIT;
     if (joins) return BOOTSTRAP_JOIN;
     return refuse(reason, size,
                   "the cluster of server %" G_GUINT64_FORMAT
-                  " runs already, without this server; to be added to it, a server is started "
-                  "without --bootstrap-expect, and with the others' addresses alone in --join",
+                  " is already running without this server; to join it, start this server without "
+                  "--bootstrap-expect, and list only the other servers in --join",
                   other->id);
 }
 
@@ -185,7 +184,8 @@ static enum bootstrap_decision compare_with_all(const Brood__ServerSelf *self,
         if (!same_members(self, other)) {
             return refuse(reason, size,
                           "server %" G_GUINT64_FORMAT
-                          " has agreed on other first servers than this one: compare their flags",
+                          " has a different list of initial servers than this server; compare "
+                          "their --join and --bootstrap-expect options",
                           other->id);
         }
         agreeing++;
@@ -222,7 +222,7 @@ enum bootstrap_decision bootstrap_decide(Brood__ServerSelf *self, bool written, 
     g_autoptr(GPtrArray) found = distinct(self, others, count);
     if (self->n_members > 0) return compare_with_all(self, found, reason, reason_size);
     if (found->len > expect) {
-        return refuse(reason, reason_size, "%u servers answer, and --bootstrap-expect is %u",
+        return refuse(reason, reason_size, "%u servers responded, but --bootstrap-expect is %u",
                       found->len, expect);
     }
     if (found->len < expect) return BOOTSTRAP_WAIT;

@@ -309,11 +309,11 @@ char *agent_stall_describe(const struct agent_stall *stall)
 {
     const char *what = stall->waits_for;
     if (stall->stalled_ms > 0) {
-        return g_strdup_printf("its agent hangs%s%s: nothing is started or stopped here, what runs "
-                               "goes on",
+        return g_strdup_printf("the agent is not responding%s%s; running children continue, "
+                               "but none can be started or stopped",
                                what[0] != '\0' ? ", " : "", what);
     }
-    return g_strdup_printf("%s takes %" G_GINT64_FORMAT " s already", what,
+    return g_strdup_printf("%s has been in progress for %" G_GINT64_FORMAT " s", what,
                            stall->waited_ms / 1000);
 }
 

@@ -151,15 +151,18 @@ static bool is_quiet(const struct membership_view *view, uint64_t but, bool remo
         if (server->leaving && !keeps_quorum(view, server->id)) continue;
         if (server->leaving) {
             fault_set(fault, FAULT_CONFLICT, "",
-                      "server %" G_GUINT64_FORMAT " is being removed: one change at a time",
+                      "server %" G_GUINT64_FORMAT
+                      " is being removed; only one membership change can be in progress",
                       server->id);
         } else if (!server->awaited && !is_voter(view, server->id) && !removes_silent) {
             const struct membership_peer *peer = find_peer(view, server->id);
             bool silent = peer != NULL && peer->role == MEMBERSHIP_STANDBY && !peer->reachable;
             fault_set(fault, FAULT_CONFLICT, "",
-                      silent ? "server %" G_GUINT64_FORMAT " is being added, but does not answer: "
-                               "one change at a time (start it, or remove it)"
-                             : "server %" G_GUINT64_FORMAT " is being added: one change at a time",
+                      silent ? "server %" G_GUINT64_FORMAT
+                               " is being added but does not respond; start it or remove it before "
+                               "another membership change"
+                             : "server %" G_GUINT64_FORMAT
+                               " is being added; only one membership change can be in progress",
                       server->id);
         } else {
             continue;
@@ -184,8 +187,8 @@ bool membership_may_add(const struct membership_view *view, uint64_t id, struct 
     if (!is_quiet(view, id, false, fault)) return false;
     if (silent == 0) return true;
     fault_set(fault, FAULT_CONFLICT, "",
-              "server %" G_GUINT64_FORMAT " does not answer: start it, or remove it first, so that "
-              "the cluster never depends on a server that is not there",
+              "server %" G_GUINT64_FORMAT
+              " does not respond; start it or remove it before adding another server",
               silent);
     fault->retryable = true;
     return false;
@@ -200,12 +203,13 @@ bool membership_may_remove(const struct membership_view *view, uint64_t id, stru
     if (peer == NULL || peer->role != MEMBERSHIP_VOTER || keeps_quorum(view, id)) return true;
     if (voters == 0) {
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "server %" G_GUINT64_FORMAT " is the only one that votes", id);
+                         "server %" G_GUINT64_FORMAT " is the only voter", id);
     }
-    return fault_set(fault, FAULT_CONFLICT, "",
-                     "without server %" G_GUINT64_FORMAT " only %u of %u voters answer, and %u are "
-                     "needed: the cluster could decide nothing any more",
-                     id, live, voters, voters / 2 + 1);
+    return fault_set(
+        fault, FAULT_CONFLICT, "",
+        "removing server %" G_GUINT64_FORMAT
+        " would lose the quorum: only %u of the %u remaining voters respond, and %u are required",
+        id, live, voters, voters / 2 + 1);
 }
 
 /* The replaced server is as good as dead, so the question is whether it may be removed. */
@@ -218,7 +222,8 @@ bool membership_may_replace(const struct membership_view *view, uint64_t id, uin
     if (there != NULL && !there->awaited) return true;
     if (replaces == view->self) {
         return fault_set(fault, FAULT_CONFLICT, "/replaces",
-                         "server %" G_GUINT64_FORMAT " leads: its files are not lost", replaces);
+                         "server %" G_GUINT64_FORMAT " is the leader and cannot be replaced",
+                         replaces);
     }
     if (membership_may_remove(view, replaces, fault)) return true;
     fault->retryable = true; /* others may respond later */

@@ -81,7 +81,7 @@ static void add_child_name(Brood__ClusterProblem *problem, const char *name)
 static char *state_and_reason(const char *state, const char *reason)
 {
     bool known = reason != NULL && *reason != '\0';
-    return g_strconcat(state, ": ", known ? reason : "no reason is known yet", NULL);
+    return g_strconcat(state, ": ", known ? reason : "reason not known yet", NULL);
 }
 
 /* Counts the work of a visitor. Returns false if the step has to end after this record. */
@@ -122,10 +122,10 @@ static bool judge_node(const struct node_record *node, void *data)
     g_hash_table_insert(search->nodes, g_strdup(node->name), problem);
     if (problem != NULL) {
         problem->detail = state_and_reason(lost ? "lost" : "silent", node->reason);
-        problem->advice =
-            lost ? g_strconcat("start its agent again; if it is gone for good: brood nodes rm ",
-                               node->name, NULL)
-                 : g_strdup("look at its machine, its network and its agent");
+        problem->advice = lost ? g_strconcat("restart the node's agent; if the node is permanently "
+                                             "gone, run: brood nodes rm ",
+                                             node->name, NULL)
+                               : g_strdup("check the node's machine, network and agent");
     }
     return may_continue(search, node->name, 1);
 }
@@ -163,7 +163,7 @@ static bool judge_supervisor(const struct supervisor_record *supervisor, void *d
         problem = add(search, "supervisor_failed", "supervisor", supervisor->name);
     if (problem != NULL) {
         problem->detail = g_strdup(supervisor->reason);
-        problem->advice = g_strdup("correct the cause, then start its children");
+        problem->advice = g_strdup("fix the cause, then start the supervisor's children");
     }
     return may_continue(search, supervisor->name, 1);
 }
@@ -322,14 +322,14 @@ static void add_child(struct problem_search *search, const struct child_record *
     bool repeats = fails_repeatedly(search, child);
     if (repeats && child->reason[0] == '\0')
         problem->detail =
-            g_strdup_printf("%s: it fails repeatedly, %u times so far", state, child->rare->ends);
+            g_strdup_printf("%s: failing repeatedly (%u times so far)", state, child->rare->ends);
     else if (loops && child->reason[0] == '\0')
         problem->detail =
-            g_strdup_printf("%s: it has crashed %u times in a row", state, child->rare->streak);
+            g_strdup_printf("%s: crashed %u times in a row", state, child->rare->streak);
     else problem->detail = state_and_reason(state, child->reason);
     if (child_awaits_data(child))
-        problem->advice = g_strdup("resolve what keeps it from starting; use --rebind only if its "
-                                   "data is lost, or you have copied it");
+        problem->advice = g_strdup("fix what prevents the child from starting; use --rebind only "
+                                   "if its data is lost or you have copied it");
     else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
              child->state == CHILD(STARTING))
         problem->advice = g_strdup_printf("brood logs %s; brood show %s", child->name, child->name);

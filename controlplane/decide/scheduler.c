@@ -166,7 +166,7 @@ static void explain(const struct scheduler *scheduler, const struct child_record
 {
     g_autoptr(GArray) counted = count_refusals(scheduler->candidates);
     g_autoptr(GString) text =
-        g_string_new(counted->len == 0 ? "there is no node yet" : "no node fits:");
+        g_string_new(counted->len == 0 ? "the cluster has no nodes yet" : "no node fits:");
     for (guint i = 0; i < counted->len; i++) {
         const struct refusals *refusals = &g_array_index(counted, struct refusals, i);
         g_string_append_printf(text, "%s %u of %u: %s", i > 0 ? ";" : "", refusals->nodes,
@@ -277,7 +277,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
             candidate->constraint = child->spec->follows;
     }
     if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
-        candidate->refusal = "it could not be started there";
+        candidate->refusal = "the child failed to start there";
     if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)
         candidate->refusal = "full";
     if (candidate->refusal == NULL && apart != NULL) {
@@ -464,7 +464,7 @@ static struct candidate *choose_only(struct scheduler *scheduler, const struct c
     g_autofree char *text =
         child_bound_node(child) != NULL
             ? binding_wait_reason(child, own != NULL ? own->node : NULL, why)
-            : g_strdup_printf("it can run only on '%s', which does not fit: %s", only, why);
+            : g_strdup_printf("can run only on node '%s', which is not eligible: %s", only, why);
     g_strlcpy(reason, text, size);
     return NULL;
 }
@@ -482,8 +482,9 @@ static struct candidate *choose_following(struct scheduler *scheduler,
     const Brood__DataLocation *binding = child_binding(child);
     if (binding != NULL && !binding->rebind && strcmp(binding->node, node) != 0) {
         g_snprintf(reason, size,
-                   REFUSAL_FOLLOWS " '%s' to '%s', but its data is on '%s'; move '%s' there, or "
-                                   "'brood move %s --rebind' starts it without that data",
+                   REFUSAL_FOLLOWS
+                   " '%s' to node '%s', but its data is on node '%s'; move '%s' there, or run "
+                   "'brood move %s --rebind' to start without that data",
                    target, node, binding->node, target, child->name);
         return NULL;
     }
@@ -493,8 +494,8 @@ static struct candidate *choose_following(struct scheduler *scheduler,
     guint at = (guint)(only - &g_array_index(scheduler->candidates, struct candidate, 0));
     if (find_best(scheduler, child, spec, at, at + 1) != NULL) return only;
     g_autofree char *why = refusal_text(only, child);
-    g_snprintf(reason, size, REFUSAL_FOLLOWS " '%s' to '%s', which does not fit: %s", target, node,
-               why);
+    g_snprintf(reason, size, REFUSAL_FOLLOWS " '%s' to node '%s', which is not eligible: %s",
+               target, node, why);
     return NULL;
 }
 

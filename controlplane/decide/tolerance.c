@@ -146,7 +146,7 @@ static char *describe(const Brood__Tolerance *tolerance, int64_t max_outage_ms)
 {
     GString *text = g_string_new("The cluster ");
     unsigned spare = tolerance->server_failures, nodes = tolerance->nodes_at_risk;
-    if (spare == 0) g_string_append(text, "has no server to spare.");
+    if (spare == 0) g_string_append(text, "cannot lose any server.");
     else g_string_append_printf(text, "can lose %u server%s.", spare, spare == 1 ? "" : "s");
     if (!tolerance->has_survives_outage) {
         g_string_append(text, " It has no witnesses yet.");
@@ -155,8 +155,8 @@ static char *describe(const Brood__Tolerance *tolerance, int64_t max_outage_ms)
         if (max_outage_ms < SHORT_OUTAGE_MS)
             g_string_append_printf(text, " of less than %d s", (int)((max_outage_ms + 999) / 1000));
         g_string_append(text, tolerance->shares_machines
-                                  ? ", but not a loss of quorum by failed machines: those also "
-                                    "host witnesses."
+                                  ? ", but not a loss of quorum caused by failed machines, because "
+                                    "those also host witnesses."
                                   : ".");
     } else {
         g_string_append(text, " An outage of the servers would stop children");
@@ -170,16 +170,17 @@ static char *describe_cause(const Brood__NodeAtRisk *risk)
 {
     g_autofree char *names = risk->n_witnesses > 0
                                  ? node_names_text(risk->witnesses, risk->n_witnesses, 0)
-                                 : g_strdup("enough of them");
+                                 : g_strdup("too few are reachable");
     switch (risk->cause) {
     case CAUSE(WITNESSES_OFF):
-        return g_strdup("witnesses are turned off; turn them on with 'brood cluster set "
-                        "--max-outage 24h'");
+        return g_strdup(
+            "witnesses are disabled; run 'brood cluster set --max-outage 24h' to enable them");
     case CAUSE(WITNESS_DOWN): return g_strdup_printf("too many witnesses are down (%s)", names);
     case CAUSE(LOOPBACK):
-        return g_strdup_printf("%s cannot reach witnesses (%s), and an agent's --http is on "
-                               "loopback; give each agent an address that the others can reach",
-                               risk->name, names);
+        return g_strdup_printf(
+            "%s cannot reach witnesses (%s), and an agent's --http is a loopback address; give "
+            "each agent an address that the others can reach",
+            risk->name, names);
     default:
         return g_strdup_printf("%s cannot reach witnesses (%s); allow UDP between all nodes on the "
                                "port of the agents' --http",

@@ -102,7 +102,7 @@ struct peer_connection *peer_connection_new(struct peer_stream *stream, enum pee
     connection->stream = stream;
     connection->role = role;
     connection->tcp = raft_malloc(sizeof *connection->tcp);
-    if (connection->tcp == NULL) g_error("no memory for a connection");
+    if (connection->tcp == NULL) g_error("cannot allocate memory for a connection");
     uv_tcp_init(stream->loop, connection->tcp);
     uv_timer_init(stream->loop, &connection->timer);
     connection->tcp->data = connection;

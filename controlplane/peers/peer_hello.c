@@ -9,28 +9,29 @@ enum kind { KIND_HELLO = 1, KIND_CHALLENGE, KIND_PROVE, KIND_VERDICT };
 static const uint8_t magic[] = {'b', 'r', 'o', 'o', 'd', '-', 'p', 'r'};
 
 static const char *const texts[PEER_REFUSALS] = {
-    [PEER_ACCEPTED] = "is welcome",
-    [PEER_REFUSED_PROTOCOL] = "does not speak the servers' protocol",
-    [PEER_REFUSED_VERSION] = "speaks another version of the servers' protocol",
+    [PEER_ACCEPTED] = "is accepted",
+    [PEER_REFUSED_PROTOCOL] = "does not use brood's peer protocol",
+    [PEER_REFUSED_VERSION] = "uses a different version of the peer protocol",
     [PEER_REFUSED_CLUSTER] = "belongs to another cluster",
-    [PEER_REFUSED_SAME_ID] = "has this server's own id",
-    [PEER_REFUSED_OTHER_ID] = "looks for a server of another id at this address",
-    [PEER_REFUSED_ADDRESS] = "names another address than the cluster has for its id",
-    [PEER_REFUSED_MODE] = "differs in having a --peer-secret-file",
-    [PEER_REFUSED_PROOF] = "does not know the cluster's secret",
+    [PEER_REFUSED_SAME_ID] = "has the same id as its peer",
+    [PEER_REFUSED_OTHER_ID] = "expects a server with a different id at this address",
+    [PEER_REFUSED_ADDRESS] =
+        "advertises an address that differs from the one registered for its id",
+    [PEER_REFUSED_MODE] = "does not match its peer in the use of --peer-secret-file (set it on all "
+                          "servers or on none)",
+    [PEER_REFUSED_PROOF] = "does not have the cluster's peer secret",
     [PEER_REFUSED_TLS] = "failed the TLS handshake",
     [PEER_REFUSED_NAME] = "has a certificate that is not for its id (server-ID.brood)",
-    [PEER_REFUSED_SILENCE] = "did not introduce itself in time",
-    [PEER_REFUSED_CUT] = "ended the connection in the middle of a message",
-    [PEER_REFUSED_CROWD] = "is one of too many that have not introduced themselves",
-    [PEER_REFUSED_FRAME] = "sent what is no message of Raft's",
-    [PEER_REFUSED_STUCK] = "has taken nothing for too long",
-    [PEER_REFUSED_TLS_MODE] = "differs in having --tls-cert, --tls-key and --tls-ca: all servers "
-                              "of a cluster have them, or none",
-    [PEER_REFUSED_AUTHORITY] = "has a certificate that no authority in --tls-ca has signed",
-    [PEER_REFUSED_EXPIRED] = "has a certificate, or an authority, that has expired or is not valid "
-                             "yet",
-    [PEER_REFUSED_PURPOSE] = "has a certificate that is not good for both ends of a connection "
+    [PEER_REFUSED_SILENCE] = "did not complete the handshake in time",
+    [PEER_REFUSED_CUT] = "closed the connection in the middle of a message",
+    [PEER_REFUSED_CROWD] = "exceeds the limit on unauthenticated or incoming connections",
+    [PEER_REFUSED_FRAME] = "sent an invalid Raft message",
+    [PEER_REFUSED_STUCK] = "has stopped reading from the connection",
+    [PEER_REFUSED_TLS_MODE] = "does not match its peer in the use of TLS (set --tls-cert, "
+                              "--tls-key and --tls-ca on all servers or on none)",
+    [PEER_REFUSED_AUTHORITY] = "has a certificate that is not signed by a CA in --tls-ca",
+    [PEER_REFUSED_EXPIRED] = "has a certificate or CA that has expired or is not valid yet",
+    [PEER_REFUSED_PURPOSE] = "has a certificate that does not allow both server and client use "
                              "(extendedKeyUsage=serverAuth,clientAuth)",
 };
 

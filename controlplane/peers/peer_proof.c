@@ -6,7 +6,7 @@
 void peer_nonce(uint8_t nonce[PEER_NONCE_SIZE])
 {
     if (gnutls_rnd(GNUTLS_RND_NONCE, nonce, PEER_NONCE_SIZE) != 0)
-        g_error("the system gives no random bytes");
+        g_error("cannot read random bytes");
 }
 
 void peer_proof(GBytes *secret, enum peer_role role, const uint8_t hello[PEER_HELLO_SIZE],
@@ -22,7 +22,7 @@ void peer_proof(GBytes *secret, enum peer_role role, const uint8_t hello[PEER_HE
     memcpy(transcript + sizeof labels[0] + PEER_HELLO_SIZE, challenge, PEER_CHALLENGE_SIZE);
     int status =
         gnutls_hmac_fast(GNUTLS_MAC_SHA256, key, size, transcript, sizeof transcript, proof);
-    if (status != 0) g_error("no HMAC-SHA256: %s", gnutls_strerror(status));
+    if (status != 0) g_error("cannot compute HMAC-SHA256: %s", gnutls_strerror(status));
 }
 
 bool peer_proof_equal(const uint8_t a[PEER_PROOF_SIZE], const uint8_t b[PEER_PROOF_SIZE])

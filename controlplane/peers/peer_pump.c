@@ -144,7 +144,7 @@ static uv_stream_t *open_ends(struct peer_connection *connection)
     uv_pipe_init(loop, far, 0);
     uv_pipe_init(loop, &connection->pump->local, 0);
     if (uv_pipe_open(far, ends[0]) != 0 || uv_pipe_open(&connection->pump->local, ends[1]) != 0)
-        g_error("a pair of sockets could not be put on the loop");
+        g_error("cannot add a socket pair to the event loop");
     connection->pump->local.data = connection;
     connection->handles++;
     return (uv_stream_t *)far;

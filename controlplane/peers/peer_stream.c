@@ -20,11 +20,11 @@ static void keep_refusal(struct peer_connection *connection, bool by_us, enum pe
 {
     if (connection->role == PEER_ACCEPTOR) return;
     uint64_t *id = g_memdup2(&connection->id, sizeof *id);
-    g_hash_table_replace(
-        connection->stream->refusals, id,
-        g_strdup_printf("%s %s",
-                        by_us ? "it is refused, since it" : "it refuses this server, which",
-                        peer_refusal_text(refusal)));
+    g_hash_table_replace(connection->stream->refusals, id,
+                         g_strdup_printf("%s %s",
+                                         by_us ? "connection refused because that server"
+                                               : "connection refused because this server",
+                                         peer_refusal_text(refusal)));
 }
 
 void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_refusal refusal,
@@ -41,11 +41,11 @@ void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_r
         return;
     }
     if (*unlogged > 0)
-        g_snprintf(more, sizeof more, " (and %u more times since it was last said)", *unlogged);
+        g_snprintf(more, sizeof more, " (%u similar messages suppressed)", *unlogged);
     *logged_ms = MAX(now_ms, 1);
     *unlogged = 0;
-    g_warning("%s %s as a peer: it %s%s%s%s", connection->place,
-              by_us ? "is refused" : "refuses this server", peer_refusal_text(refusal),
+    g_warning("peer connection with %s refused: %s %s%s%s%s", connection->place,
+              by_us ? "the peer" : "this server", peer_refusal_text(refusal),
               detail != NULL ? ": " : "", detail != NULL ? detail : "", more);
 }
 
@@ -267,7 +267,7 @@ static bool listen_at(struct peer_stream *stream, const struct sockaddr *address
 {
     if (!is_guarded(stream) && !is_loopback(address)) {
         g_snprintf(stream->error, sizeof stream->error,
-                   "%s is not a loopback address, and there is neither a secret nor TLS",
+                   "%s is not a loopback address, and neither a peer secret nor TLS is configured",
                    stream->address);
         return false;
     }
@@ -275,7 +275,7 @@ static bool listen_at(struct peer_stream *stream, const struct sockaddr *address
     if (status == 0)
         status = uv_listen((uv_stream_t *)&stream->listener, PEER_BACKLOG, on_connection);
     if (status == 0) return true;
-    g_snprintf(stream->error, sizeof stream->error, "listen on %s: %s", stream->address,
+    g_snprintf(stream->error, sizeof stream->error, "cannot listen on %s: %s", stream->address,
                uv_strerror(status));
     return false;
 }
@@ -297,8 +297,8 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     stream->accepted = accepted;
     int status = look_up(stream, &lookup, stream->address, NULL); /* waits: nothing runs yet */
     if (status != 0) {
-        g_snprintf(stream->error, sizeof stream->error, "find the address of %s: %s",
-                   stream->address, uv_strerror(status));
+        g_snprintf(stream->error, sizeof stream->error, "cannot resolve %s: %s", stream->address,
+                   uv_strerror(status));
         return RAFT_IOERR;
     }
     uv_tcp_init(stream->loop, &stream->listener);
@@ -453,12 +453,11 @@ static bool check_guarded(const struct peer_stream *stream, GError **error)
 {
     if (is_guarded(stream)) return true;
     if (!address_is_loopback(stream->address))
-        return error_set(
-            error, ERROR_FAILED,
-            "anyone who reaches %s could take part in the cluster: give all servers the "
-            "same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca",
-            stream->address);
-    g_warning("no --peer-secret-file: every user of this machine can take part in the cluster");
+        return error_set(error, ERROR_FAILED,
+                         "anyone who can reach %s could join the cluster; give all servers the "
+                         "same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca",
+                         stream->address);
+    g_warning("no --peer-secret-file: any user of this machine can join the cluster");
     return true;
 }
 

@@ -99,7 +99,7 @@ struct peer_tls *peer_tls_new(struct tls_credentials *credentials, enum peer_rol
     if (gnutls_init(&tls->session, flags) != 0 ||
         gnutls_priority_set(tls->session, credentials->priority) != 0 ||
         gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, credentials->loaded) != 0) {
-        g_error("no memory for a TLS session");
+        g_error("cannot allocate memory for a TLS session");
     }
     if (role == PEER_ACCEPTOR) {
         gnutls_certificate_server_set_request(tls->session, GNUTLS_CERT_REQUIRE);

@@ -42,7 +42,7 @@ START_TEST(another_secret_is_refused)
     two.options.secret_file = peer_files_secret(directory, "two", SECRET "x");
     open_both();
     connect_to(&two, 1, &one);
-    expect_refusal("does not know the cluster's secret");
+    expect_refusal("does not have the cluster's peer secret");
 }
 END_TEST
 
@@ -51,7 +51,7 @@ START_TEST(no_secret_is_refused)
     peer_files_clear(&two.options);
     open_both();
     connect_to(&two, 1, &one);
-    expect_refusal("differs in having a --peer-secret-file");
+    expect_refusal("in the use of --peer-secret-file");
 }
 END_TEST
 
@@ -64,7 +64,7 @@ START_TEST(without_any_secret_servers_meet_on_loopback_alone)
         peer_stream_open(&loop, "10.0.0.1:1", &(struct peer_options){0}, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "--peer-secret-file"));
     open_both();
-    ck_assert_ptr_nonnull(strstr(said->str, "every user of this machine"));
+    ck_assert_ptr_nonnull(strstr(said->str, "any user of this machine"));
     connect_to(&two, 1, &one);
     expect_meeting();
     ck_assert_int_eq(one.in->type, UV_NAMED_PIPE); /* what comes in is read along */
@@ -109,7 +109,7 @@ START_TEST(a_server_of_another_id_is_refused)
 {
     open_both();
     connect_to(&two, 3, &one);
-    expect_refusal("looks for a server of another id");
+    expect_refusal("expects a server with a different id");
 }
 END_TEST
 
@@ -118,7 +118,7 @@ START_TEST(a_servers_own_id_is_refused)
     open_end(&one, 1, "127.0.0.1");
     open_end(&two, 1, "127.0.0.1");
     connect_to(&two, 1, &one);
-    expect_refusal("has this server's own id");
+    expect_refusal("has the same id as its peer");
 }
 END_TEST
 
@@ -127,7 +127,7 @@ START_TEST(an_address_that_the_cluster_does_not_know_is_refused)
     open_both();
     one.known = "10.0.0.9:4701";
     connect_to(&two, 1, &one);
-    expect_refusal("names another address");
+    expect_refusal("advertises an address that differs");
 }
 END_TEST
 

@@ -106,7 +106,8 @@ START_TEST(a_secret_is_replaced_in_three_steps)
     drop(&two.out);
     one.ins = two.answers = 0;
     connect_to(&two, 1, &one);
-    expect_refusal("does not know the cluster's secret"); /* the old one is of no use any more */
+    expect_refusal(
+        "does not have the cluster's peer secret"); /* the old one is of no use any more */
 }
 END_TEST
 

@@ -106,7 +106,7 @@ START_TEST(a_replayed_introduction_is_refused)
         stranger_hears(file, heard, sizeof heard);
     }
     ck_assert_uint_eq(one.ins, 1);
-    ck_assert_ptr_nonnull(strstr(said->str, "does not know the cluster's secret"));
+    ck_assert_ptr_nonnull(strstr(said->str, "does not have the cluster's peer secret"));
 }
 END_TEST
 
@@ -168,7 +168,7 @@ START_TEST(a_crowd_of_silent_ones_does_not_keep_a_server_out)
     }
     connect_to(&two, 1, &one);
     expect_meeting();
-    ck_assert_ptr_nonnull(strstr(said->str, "one of too many"));
+    ck_assert_ptr_nonnull(strstr(said->str, "exceeds the limit on unauthenticated"));
     uint64_t begun_ms = uv_hrtime() / 1000000;
     for (int i = 0; i < CROWD; i++) {
         uint8_t heard[16];

@@ -45,8 +45,8 @@ static bool both_told(void)
 {
     const char *first = strstr(said->str, wanted_text);
     return first != NULL && strstr(first + 1, wanted_text) != NULL &&
-           strstr(said->str, "is refused as a peer") != NULL &&
-           strstr(said->str, "refuses this server as a peer") != NULL;
+           strstr(said->str, "refused: the peer ") != NULL &&
+           strstr(said->str, "refused: this server ") != NULL;
 }
 
 static void expect_both_told(const char *text)
@@ -64,7 +64,7 @@ START_TEST(another_authority_is_refused)
     peer_files_certify(&two.options, directory, other, "server-2.brood", "two");
     open_both();
     connect_to(&two, 1, &one);
-    expect_refusal("refused as a peer: it has a certificate that no authority in --tls-ca has");
+    expect_refusal("refused: the peer has a certificate that is not signed by a CA");
     peer_authority_free(other);
 }
 END_TEST
@@ -77,7 +77,7 @@ START_TEST(tls_and_plain_do_not_meet)
     turn_until(answered);
     ck_assert_int_eq(two.status, RAFT_NOCONNECTION);
     ck_assert_uint_eq(one.ins, 0);
-    expect_both_told("differs in having --tls-cert");
+    expect_both_told("in the use of TLS (set --tls-cert");
 }
 END_TEST
 
@@ -124,7 +124,7 @@ START_TEST(what_is_no_message_never_reaches_libraft)
     uv_write(&write, two.out, &buffer, 1, NULL);
     turn_until(ended);
     ck_assert_uint_eq(received, 0);
-    ck_assert_ptr_nonnull(strstr(said->str, "no message of Raft's"));
+    ck_assert_ptr_nonnull(strstr(said->str, "invalid Raft message"));
     g_checksum_free(received_sum);
 }
 END_TEST

@@ -119,7 +119,7 @@ static void write_while_the_disk_fails(void)
     if (files_faults() == 0) _exit(4);
     for (uint64_t number = 3; number <= 6; number++)
         write_and_tell(number, 16);
-    if (one.failure == NULL || strstr(one.failure, "writing the log failed") == NULL) _exit(5);
+    if (one.failure == NULL || strstr(one.failure, "cannot write the Raft log") == NULL) _exit(5);
     if (files_write(&one, 7, 16, &status) == 0) _exit(6);
 }
 
@@ -203,7 +203,7 @@ START_TEST(an_installation_that_failed_is_not_acknowledged_later)
     ck_assert_msg(two.restored || one.raft.leader_state.progress[1].match_index < 16,
                   "it claims what it does not have");
     ck_assert_ptr_nonnull(two.failure);
-    ck_assert_ptr_nonnull(strstr(two.failure, "installing a snapshot failed"));
+    ck_assert_ptr_nonnull(strstr(two.failure, "cannot install a snapshot"));
     files_close(&two);
     files_close(&one);
 }

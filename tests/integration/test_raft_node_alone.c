@@ -197,13 +197,13 @@ START_TEST(a_directory_belongs_to_one_server)
         unlink(vote);
     }
     ck_assert_ptr_null(open_alone(&loop, directory, 7, address, NULL, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "the term and the vote are lost"));
+    ck_assert_ptr_nonnull(strstr(error->message, "the term and the vote are missing"));
     ck_assert(error_is(error, ERROR_DAMAGED));
     g_clear_error(&error);
 
     unlink(mark);
     ck_assert_ptr_null(open_alone(&loop, directory, 7, address, NULL, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "whose log that is cannot be told"));
+    ck_assert_ptr_nonnull(strstr(error->message, "cannot determine which server"));
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     folder_remove(directory, NULL);
 }
@@ -402,7 +402,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     g_autoptr(GError) error = NULL;
     uv_loop_init(&loop);
     ck_assert(!raft_inspect_directory(directory, 0, &check, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "no server has ever run there"));
+    ck_assert_ptr_nonnull(strstr(error->message, "no server has ever run in this directory"));
     g_clear_error(&error);
     struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
     ck_assert_msg(node != NULL, "%s", error ? error->message : "");
@@ -432,7 +432,7 @@ START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
     ck_assert_uint_eq(earlier.revision, revision - 1);
     ck_assert_str_ne(earlier.digest, digest);
     ck_assert(!raft_inspect_directory(directory, index + 1, &check, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "the log ends with"));
+    ck_assert_ptr_nonnull(strstr(error->message, "the log ends at index"));
     g_autofree char *after = listing(directory);
     ck_assert_str_eq(after, before);
     ck_assert_int_eq(uv_loop_close(&loop), 0);

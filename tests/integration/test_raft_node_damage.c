@@ -276,7 +276,7 @@ START_TEST(a_log_that_ends_before_its_snapshot_is_damaged_otherwise)
     int lock = raft_directory_lock(directory, &error);
     ck_assert_msg(lock >= 0, "%s", error ? error->message : "");
     close(lock);
-    expect_damage("ends before");
+    expect_damage("older than the newest snapshot");
 }
 END_TEST
 
@@ -362,7 +362,7 @@ START_TEST(the_size_of_a_snapshots_content_is_checked)
     ck_assert_pstr_eq(raft_snapshot_data_check((uint8_t *)bytes, size), NULL);
     bytes[9] += 1; /* the header now declares more than there is */
     ck_assert_pstr_eq(raft_snapshot_data_check((uint8_t *)bytes, size),
-                      "its content has the wrong size");
+                      "uncompressed content has the wrong size");
 }
 END_TEST
 
@@ -413,7 +413,7 @@ START_TEST(a_recovered_server_is_the_only_one_and_has_all_that_its_log_held)
     mark.recovering = true; /* interrupted once */
     ck_assert(raft_directory_write_mark(directory, &mark, &error));
     ck_assert_ptr_null(open_node(&counts, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "repeat `brood server recover"));
+    ck_assert_ptr_nonnull(strstr(error->message, "run 'brood server recover"));
     ck_assert(!error_is(error, ERROR_DAMAGED));
     g_clear_error(&error);
     for (int i = 0; i < 2; i++) {

@@ -37,7 +37,7 @@ static void on_log(const char *domain, GLogLevelFlags level, const char *text, v
     (void)data;
     if (level & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL)) fprintf(stderr, "%s\n", text);
     trace("%s", text);
-    if (strcmp(text, "this server leads") == 0) coverage_count(COVERED_ELECTION);
+    if (strcmp(text, "this server is now the leader") == 0) coverage_count(COVERED_ELECTION);
 }
 
 /* ---- one */

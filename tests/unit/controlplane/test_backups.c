@@ -56,7 +56,7 @@ START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
     while (published.error[0] == '\0')
         uv_run(&loop, UV_RUN_ONCE);
     ck_assert(strstr(published.error, folder) != NULL &&
-              strstr(published.error, "' hangs") != NULL);
+              strstr(published.error, "' has not responded") != NULL);
     g_mutex_unlock(&disk);
     /* Until the next backup is not due yet, so that no job is left running. */
     while (published.error[0] != '\0' || clock_wall_ms() - published.newest_ms >= options.every_ms)

@@ -135,7 +135,7 @@ START_TEST(a_lost_disk_is_refused)
     settle();
     lose_disk(server_at(2));
     step(server_at(2), hears_all, NO_CRASH);
-    check_refused(server_at(2), "it was lost");
+    check_refused(server_at(2), "has lost its data");
 }
 END_TEST
 
@@ -148,7 +148,7 @@ START_TEST(a_lost_disk_is_refused_also_when_nobody_answers_at_first)
         step(server_at(2), hears_nobody, NO_CRASH);
     ck_assert_ptr_nonnull(server_at(2)->disk);
     step(server_at(2), hears_all, NO_CRASH);
-    check_refused(server_at(2), "it was lost");
+    check_refused(server_at(2), "has lost its data");
 }
 END_TEST
 
@@ -163,7 +163,7 @@ START_TEST(a_lost_disk_is_refused_by_those_who_only_agreed)
     ck_assert_ptr_null(server_at(1)->members);
     lose_disk(server_at(2));
     step(server_at(2), hears_all, NO_CRASH);
-    check_refused(server_at(2), "it was lost");
+    check_refused(server_at(2), "has lost its data");
 }
 END_TEST
 
@@ -205,7 +205,7 @@ START_TEST(more_servers_than_expected_are_refused)
         step(server_at(i), hears_all, NO_CRASH);
     settle();
     ck_assert_uint_eq(count_started(), 0);
-    check_refused(server_at(0), "4 servers answer, and --bootstrap-expect is 3");
+    check_refused(server_at(0), "4 servers responded, but --bootstrap-expect is 3");
 }
 END_TEST
 
@@ -215,7 +215,7 @@ START_TEST(a_server_too_many_is_refused_by_a_cluster_that_runs)
     settle();
     struct server *fourth = add_server(4, 3);
     settle();
-    check_refused(fourth, "runs already, without this server");
+    check_refused(fourth, "already running without this server");
     ck_assert_uint_eq(count_started(), 3);
 }
 END_TEST
@@ -230,7 +230,7 @@ START_TEST(nothing_is_written_that_contradicts_what_another_has_written)
     struct server *fourth = add_server(4, 3);
     step(fourth, hears_all, NO_CRASH);
     step(fourth, hears_all, NO_CRASH);
-    check_refused(fourth, "has agreed on other first servers");
+    check_refused(fourth, "has a different list of initial servers");
     ck_assert_ptr_null(strstr(fourth->disk, "members\":[{"));
     for (int round = 0; round < 5; round++)
         for (size_t i = 0; i < 3; i++)
@@ -259,8 +259,8 @@ START_TEST(a_server_that_runs_alone_is_not_joined_by_others)
         step(server_at(0), hears_nobody, NO_CRASH);
     settle();
     ck_assert_uint_eq(count_started(), 1);
-    check_refused(server_at(1), "runs already, without this server");
-    check_refused(server_at(2), "runs already, without this server");
+    check_refused(server_at(1), "already running without this server");
+    check_refused(server_at(2), "already running without this server");
 }
 END_TEST
 
@@ -280,7 +280,7 @@ START_TEST(an_address_that_changed_after_others_agreed_on_it_is_noticed)
     brood__server_self__free_unpacked(document, NULL);
     settle();
     ck_assert_uint_eq(count_started(), 0);
-    check_refused(third, "compare their flags");
+    check_refused(third, "compare their --join");
 }
 END_TEST
 

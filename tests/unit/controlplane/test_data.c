@@ -314,7 +314,7 @@ START_TEST(it_follows_another_child_only_when_it_is_rebound)
     ck_assert_ptr_nonnull(strstr(db()->reason, "it is bound to its data, and stays"));
     if (_i == 1) {
         must(report_spent(state, "db"));
-        ck_waits("it follows 'web' to 'n2', but its data is on 'n1'");
+        ck_waits("it follows 'web' to node 'n2', but its data is on node 'n1'");
     }
     ck_assert_int_eq(apply_code(state, move(NULL, false)), FAULT_CONFLICT);
     must(move(NULL, true));

@@ -68,7 +68,7 @@ START_TEST(a_long_turn_is_logged_with_what_it_did)
     /* Late enough for the first turn, which is not measured, to be over. */
     run_turns(300, 60, 20, &longest_us);
     ck_assert_uint_ge(warnings, 1);
-    ck_assert_ptr_nonnull(strstr(last_warning, "the loop was held up for "));
+    ck_assert_ptr_nonnull(strstr(last_warning, "the event loop was blocked for "));
     ck_assert_ptr_nonnull(strstr(last_warning, "taking a snapshot "));
     ck_assert_uint_ge(longest_us, 60000);
 }
@@ -89,8 +89,8 @@ START_TEST(the_sentence_names_the_most_first_and_no_trifles)
     uint64_t spent_us[LOOP_WORKS] = {
         [LOOP_OTHER] = 30000, [LOOP_APPLYING] = 200000, [LOOP_PROPOSING] = 300};
     g_autofree char *sentence = loop_watch_sentence(230400, 199000, spent_us);
-    ck_assert_str_eq(sentence, "the loop was held up for 230 ms, 199 of them on a processor: "
-                               "applying entries 200 ms, the log, the network and timers 30 ms");
+    ck_assert_str_eq(sentence, "the event loop was blocked for 230 ms (199 ms of CPU time): "
+                               "applying entries 200 ms, log, network and timers 30 ms");
 }
 END_TEST
 

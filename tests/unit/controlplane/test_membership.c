@@ -142,8 +142,8 @@ END_TEST
 START_TEST(a_live_one_stays_when_too_few_would_answer)
 {
     peers[2].reachable = false;
-    refuse_remove(2, false, "only 1 of 2 voters answer");
-    refuse_remove(1, false, "only 1 of 2 voters answer");
+    refuse_remove(2, false, "only 1 of the 2 remaining voters respond");
+    refuse_remove(1, false, "only 1 of the 2 remaining voters respond");
 }
 END_TEST
 
@@ -166,7 +166,7 @@ END_TEST
 START_TEST(the_last_one_stays)
 {
     view.server_count = view.peer_count = 1;
-    refuse_remove(1, false, "only one that votes");
+    refuse_remove(1, false, "is the only voter");
 }
 END_TEST
 
@@ -180,7 +180,7 @@ START_TEST(one_change_at_a_time)
     view.peer_count = 4;
     peers[3].role = MEMBERSHIP_STANDBY;
     peers[3].reachable = false;
-    refuse_add(5, true, "does not answer");
+    refuse_add(5, true, "does not respond");
     peers[3].role = MEMBERSHIP_VOTER;
     peers[3].reachable = true;
     servers[1].leaving = true;
@@ -203,7 +203,7 @@ END_TEST
 START_TEST(none_is_added_while_a_voter_does_not_answer)
 {
     peers[1].reachable = false;
-    refuse_add(4, true, "server 2 does not answer");
+    refuse_add(4, true, "server 2 does not respond");
 }
 END_TEST
 
@@ -235,7 +235,7 @@ END_TEST
 START_TEST(a_replacement_comes_once_the_old_one_has_gone)
 {
     peers[2].reachable = false;
-    refuse_add(4, true, "does not answer"); /* any other has to wait */
+    refuse_add(4, true, "does not respond"); /* any other has to wait */
     ck_assert(membership_may_replace(&view, 4, 3, &fault));
     servers[2].leaving = true;
     servers[3].replaces = 3;

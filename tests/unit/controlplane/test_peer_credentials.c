@@ -121,9 +121,9 @@ START_TEST(a_certificate_that_ends_within_30_days_is_told)
     status.certificate_good_until = 100 * DAY_S;
     ck_assert(!server_status_describe_certificate(&status, 70 * DAY_S - 1, text, sizeof text));
     ck_assert(server_status_describe_certificate(&status, 70 * DAY_S, text, sizeof text));
-    ck_assert_ptr_nonnull(strstr(text, "another 30 days, until 1970-04-11"));
+    ck_assert_ptr_nonnull(strstr(text, "expires in 30 days, on 1970-04-11"));
     ck_assert(server_status_describe_certificate(&status, 101 * DAY_S, text, sizeof text));
-    ck_assert_ptr_nonnull(strstr(text, "has expired on 1970-04-11"));
+    ck_assert_ptr_nonnull(strstr(text, "expired on 1970-04-11"));
 }
 END_TEST
 

@@ -394,9 +394,10 @@ START_TEST(a_follower_that_does_not_fit_waits_and_does_not_block_its_target)
     boot("n2", 2, "boot");
     deploy(child_request("db", REQUEST(MOVE), "n2"));
     EXPECT("db:n2 vip:-");
-    ck_assert_str_eq(child("vip")->reason,
-                     "it follows 'db' to 'n2', which does not fit: not enough memory: it needs 3 "
-                     "GiB, and 'n2' has 1 GiB of 2 GiB free");
+    ck_assert_str_eq(
+        child("vip")->reason,
+        "it follows 'db' to node 'n2', which is not eligible: not enough memory: it needs 3 "
+        "GiB, and 'n2' has 1 GiB of 2 GiB free");
     ck_assert_uint_eq(committed_gib("n1"), 0);
 }
 END_TEST

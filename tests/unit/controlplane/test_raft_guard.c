@@ -33,7 +33,7 @@ START_TEST(a_server_that_cannot_apply_an_entry_is_frozen)
     ck_assert_int_eq(write_value(0, 7, NULL), 0);
     pass(1000);
     ck_assert_ptr_nonnull(frozen[2]);
-    ck_assert_ptr_nonnull(strstr(frozen[2], "cannot be applied"));
+    ck_assert_ptr_nonnull(strstr(frozen[2], "cannot apply a Raft log entry"));
     ck_assert_uint_eq(machines[0].count, 1);
     close_cluster();
 }
@@ -47,7 +47,7 @@ START_TEST(a_server_whose_libraft_has_stopped_itself_is_frozen)
     raft_of(1)->state = RAFT_UNAVAILABLE; /* as after an error inside */
     pass(500);
     ck_assert_ptr_nonnull(frozen[1]);
-    ck_assert_ptr_nonnull(strstr(frozen[1], "libraft has stopped itself"));
+    ck_assert_ptr_nonnull(strstr(frozen[1], "libraft has shut down"));
     close_cluster();
 }
 END_TEST

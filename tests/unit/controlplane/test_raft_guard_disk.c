@@ -23,7 +23,7 @@ START_TEST(a_leader_whose_write_fails_says_nothing_more)
     ck_assert_uint_eq(machines[0].count, 0);
     ck_assert(raft_guard_is_frozen(guards[0]));
     ck_assert(!raft_guard_is_ready(guards[0]));
-    ck_assert_ptr_nonnull(strstr(frozen[0], "writing the log failed"));
+    ck_assert_ptr_nonnull(strstr(frozen[0], "cannot write the Raft log"));
     ck_assert_uint_eq(raft_guard_interventions(guards[0], RAFT_GUARD_H2), 1);
     close_cluster();
 }
@@ -59,7 +59,7 @@ START_TEST(a_server_that_cannot_store_a_term_is_frozen)
     raft_fixture_set_randomized_election_timeout(&fixture, 2, 1999);
     pass(5000); /* server 1 asks for its vote in a new term */
     ck_assert_ptr_nonnull(frozen[2]);
-    ck_assert_ptr_nonnull(strstr(frozen[2], "the term could not be stored"));
+    ck_assert_ptr_nonnull(strstr(frozen[2], "cannot store the Raft term"));
     close_cluster();
 }
 END_TEST
@@ -93,7 +93,7 @@ START_TEST(a_failed_installation_is_not_acknowledged_later)
     pass(5000);
     raft_index claimed = raft_of(0)->leader_state.progress[2].match_index;
     ck_assert_msg(claimed < 8 || machines[2].restored, "it claims what it does not have");
-    ck_assert_ptr_nonnull(strstr(frozen[2], "installing a snapshot failed"));
+    ck_assert_ptr_nonnull(strstr(frozen[2], "cannot install a snapshot"));
     ck_assert_uint_eq(wires[2].results, results);
     close_cluster();
 }
@@ -120,7 +120,7 @@ START_TEST(a_snapshot_that_cannot_be_restored_is_not_acknowledged_later)
     raft_index claimed = raft_of(0)->leader_state.progress[2].match_index;
     ck_assert_msg(claimed < 8, "it claims what it does not have");
     ck_assert_ptr_nonnull(frozen[2]);
-    ck_assert_str_eq(frozen[2], "a snapshot cannot be restored: it is damaged");
+    ck_assert_str_eq(frozen[2], "cannot restore a snapshot: the data is damaged");
     close_cluster();
 }
 END_TEST
@@ -137,7 +137,7 @@ START_TEST(a_leader_whose_disk_hangs_lets_another_lead)
     ck_assert_int_eq(write_value(0, 7, NULL), 0);
     pass(20000);
     ck_assert_ptr_nonnull(frozen[0]);
-    ck_assert_ptr_nonnull(strstr(frozen[0], "has not completed"));
+    ck_assert_ptr_nonnull(strstr(frozen[0], "timed out after 10s"));
     unsigned leader = raft_of(1)->state == RAFT_LEADER ? 1 : 2;
     ck_assert_int_eq(write_value(leader, 8, &noted), 0);
     pass(1000);
@@ -163,7 +163,7 @@ START_TEST(a_follower_whose_writes_never_end_is_frozen)
     ck_assert_ptr_null(frozen[1]);
     pass(3000);
     ck_assert_ptr_nonnull(frozen[1]);
-    ck_assert_ptr_nonnull(strstr(frozen[1], "has not completed"));
+    ck_assert_ptr_nonnull(strstr(frozen[1], "timed out after 10s"));
     ck_assert_ptr_null(frozen[0]); /* whose writes end */
     ck_assert_ptr_null(frozen[2]);
     wire_end_append(1, 0);

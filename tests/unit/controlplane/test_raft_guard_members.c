@@ -85,7 +85,7 @@ START_TEST(members_that_are_taken_back_are_forgotten_after_a_restart)
     raft_fixture_elect(&fixture, 0);
     pass(500);
     lose_an_addition(true);
-    ck_assert_ptr_nonnull(strstr(frozen[0], "members was taken back"));
+    ck_assert_ptr_nonnull(strstr(frozen[0], "membership change was rolled back"));
     close_cluster();
 }
 END_TEST
@@ -105,7 +105,7 @@ START_TEST(members_that_are_taken_back_after_a_snapshot_crash_nobody)
     }
     ck_assert_uint_gt(raft_of(0)->log.offset, raft_of(0)->configuration_index);
     lose_an_addition(false);
-    ck_assert_ptr_nonnull(strstr(frozen[0], "members was taken back"));
+    ck_assert_ptr_nonnull(strstr(frozen[0], "membership change was rolled back"));
     close_cluster();
 }
 END_TEST

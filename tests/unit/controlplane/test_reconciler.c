@@ -22,7 +22,7 @@ START_TEST(what_fits_nowhere_is_placed_when_a_node_comes)
 {
     add_child("web", NULL, NULL);
     ck_assert_uint_eq(round_at(1000), 1);
-    ck_assert_str_eq(state_child(state, "web")->reason, "there is no node yet");
+    ck_assert_str_eq(state_child(state, "web")->reason, "the cluster has no nodes yet");
     ck_assert_uint_eq(round_at(1100), 0); /* said once */
     add_node("n1", "a");
     ck_assert_uint_eq(round_at(1200), 1);
@@ -40,7 +40,7 @@ START_TEST(the_reasons_of_many_children_are_told_one_command_at_a_time)
         ck_assert_uint_eq(round_at(1000), 1);
         ck_assert(reconciler_has_many_reasons(reconciler) == (i == 0));
     }
-    ck_assert_str_eq(state_child(state, "web-1000")->reason, "there is no node yet");
+    ck_assert_str_eq(state_child(state, "web-1000")->reason, "the cluster has no nodes yet");
     ck_assert_uint_eq(round_at(1100), 0);
 }
 END_TEST

@@ -500,7 +500,7 @@ START_TEST(a_pinned_replica_waits_for_its_own_node)
     must(node_change("n1", NODE(SILENT)));
     round_at(NOW_MS);
     ck_assert_str_eq(child("web-n1")->reason,
-                     "it can run only on 'n1', which does not fit: silent");
+                     "can run only on node 'n1', which is not eligible: silent");
     must(assign(state, "web-n1", "n2"));
     ck_web("- n2");
 }

@@ -53,7 +53,7 @@ START_TEST(constraints_decide_and_say_why_not)
     char reason[256];
     add_child("none", NULL, NULL);
     ck_assert_ptr_null(choose("none", reason));
-    ck_assert_str_eq(reason, "there is no node yet");
+    ck_assert_str_eq(reason, "the cluster has no nodes yet");
     add_node("n1", "a"), add_node("n2", "b"), add_node("n3", "b");
     add_child("here", "zone == b", NULL);
     ck_assert_str_eq(choose("here", reason), "n2");
@@ -239,7 +239,7 @@ START_TEST(each_node_tries_once)
     ck_assert_int_eq(apply_code(state, node_change("n3", BROOD__NODE_CHANGE__KIND__DRAIN)),
                      FAULT_NONE);
     ck_assert_ptr_null(choose("web", reason));
-    ck_assert_ptr_nonnull(strstr(reason, "2 of 3: it could not be started there"));
+    ck_assert_ptr_nonnull(strstr(reason, "2 of 3: the child failed to start there"));
     ck_assert_ptr_nonnull(strstr(reason, "1 of 3: draining"));
 }
 END_TEST

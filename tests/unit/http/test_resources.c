@@ -144,7 +144,7 @@ START_TEST(a_placement_is_explained)
     expect(201, "PUT", "/v1/children/web",
            "{\"command\":[\"/bin/true\"],\"placement\":{\"require\":[\"cores >= 8\"]}}");
     struct response *response = expect(200, "GET", "/v1/children/web?explain", NULL);
-    ck_assert_str_eq(text_of(response->json, "reason"), "there is no node yet");
+    ck_assert_str_eq(text_of(response->json, "reason"), "the cluster has no nodes yet");
     expect(200, "PUT", "/v1/agents/n1",
            "{\"id\":\"a\",\"boot_id\":\"b\",\"weight\":2,\"labels\":{\"cores\":\"4\"}}");
     response = expect(200, "GET", "/v1/children/web?explain", NULL);

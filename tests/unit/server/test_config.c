@@ -68,40 +68,40 @@ START_TEST(a_missing_flag_is_named)
     refuse_config("id", "between 1 and 2147483647");
     config.id = 1;
     g_clear_pointer(&config.http, g_free);
-    refuse_config("http", "is needed");
+    refuse_config("http", "is required");
     set(&config.http, "127.0.0.1:4700");
     g_clear_pointer(&config.raft, g_free);
-    refuse_config("raft", "is needed");
+    refuse_config("raft", "is required");
     set(&config.raft, "127.0.0.1:4701");
     set(&config.data_dir, "");
-    refuse_config("data-dir", "is needed");
+    refuse_config("data-dir", "is required");
     g_clear_pointer(&config.data_dir, g_free);
-    refuse_config("data-dir", "is needed");
+    refuse_config("data-dir", "is required");
 }
 END_TEST
 
 static const struct {
     const char *http, *why;
 } wrong_addresses[] = {
-    {"", "not of the form host:port"},
-    {"4700", "not of the form host:port"},
-    {":4700", "not of the form host:port"},
-    {"127.0.0.1", "not of the form host:port"},
-    {"127.0.0.1:", "no port"},
-    {"127.0.0.1:0", "no port"},
-    {"127.0.0.1:65536", "no port"},
-    {"127.0.0.1:99999999999999999999", "no port"},
-    {"127.0.0.1:+80", "no port"},
-    {"127.0.0.1: 80", "no port"},
-    {"127.0.0.1:80x", "no port"},
-    {"127.0.0.1:-1", "no port"},
-    {"http://127.0.0.1:4700", "without a scheme"},
-    {"a b:4700", "not of the form host:port"},
-    {"a/b:4700", "not of the form host:port"},
-    {"a,b:4700", "not of the form host:port"},
-    {"::1:4700", "not of the form host:port"},
-    {"[::1:4700", "not of the form host:port"},
-    {"[]:4700", "not of the form host:port"},
+    {"", "must be host:port"},
+    {"4700", "must be host:port"},
+    {":4700", "must be host:port"},
+    {"127.0.0.1", "must be host:port"},
+    {"127.0.0.1:", "must have a port"},
+    {"127.0.0.1:0", "must have a port"},
+    {"127.0.0.1:65536", "must have a port"},
+    {"127.0.0.1:99999999999999999999", "must have a port"},
+    {"127.0.0.1:+80", "must have a port"},
+    {"127.0.0.1: 80", "must have a port"},
+    {"127.0.0.1:80x", "must have a port"},
+    {"127.0.0.1:-1", "must have a port"},
+    {"http://127.0.0.1:4700", "without a URL scheme"},
+    {"a b:4700", "must be host:port"},
+    {"a/b:4700", "must be host:port"},
+    {"a,b:4700", "must be host:port"},
+    {"::1:4700", "must be host:port"},
+    {"[::1:4700", "must be host:port"},
+    {"[]:4700", "must be host:port"},
 };
 
 START_TEST(a_wrong_address_is_refused)
@@ -172,37 +172,37 @@ START_TEST(strangers_are_kept_off_raft)
     }
     set(&config.raft, "10.0.0.1:4701");
     set(&config.tls_cert, "c");
-    refuse_config("tls-key", "is needed with --tls-cert");
+    refuse_config("tls-key", "is required with --tls-cert");
     set(&config.tls_key, "k");
-    refuse_config("tls-ca", "is needed with --tls-cert");
+    refuse_config("tls-ca", "is required with --tls-cert");
     set(&config.tls_ca, "a");
     accept_config();
     g_clear_pointer(&config.tls_cert, g_free);
-    refuse_config("tls-cert", "is needed with --tls-key");
+    refuse_config("tls-cert", "is required with --tls-key");
 }
 END_TEST
 
 START_TEST(an_address_that_others_cannot_reach_is_not_advertised)
 {
     set(&config.http, "0.0.0.0:4700");
-    refuse_config("advertise-http", "listens on all");
+    refuse_config("advertise-http", "--http is a wildcard address");
     set(&config.http, "[::]:4700");
     g_clear_pointer(&config.advertise_http, g_free);
-    refuse_config("advertise-http", "listens on all");
+    refuse_config("advertise-http", "--http is a wildcard address");
     set(&config.advertise_http, "10.0.0.1:4700");
     refuse_config("http", "brood tls");
     config.insecure = true;
     accept_config();
     set(&config.peer_secret_file, "/etc/brood/secret");
     set(&config.raft, "0.0.0.0:4701");
-    refuse_config("raft", "could reach");
+    refuse_config("raft", "cannot connect to");
 }
 END_TEST
 
 START_TEST(one_address_cannot_serve_two)
 {
     set(&config.raft, "127.0.0.1:4700");
-    refuse_config("raft", "is that of --http too");
+    refuse_config("raft", "must differ from --http");
 }
 END_TEST
 
@@ -220,19 +220,19 @@ END_TEST
 START_TEST(join_and_the_expected_number_must_fit)
 {
     config.bootstrap_expect = 3;
-    refuse_config("join", "is needed");
+    refuse_config("join", "is required");
     set(&config.join, "127.0.0.1:4710");
-    refuse_config("join", "names 1 servers, and --bootstrap-expect is 3");
+    refuse_config("join", "lists 1 servers, but --bootstrap-expect is 3");
     set(&config.join, "a:1,b:1,c:1,d:1");
-    refuse_config("join", "names 4 servers, and --bootstrap-expect is 3");
+    refuse_config("join", "lists 4 servers, but --bootstrap-expect is 3");
     set(&config.join, "");
-    refuse_config("join", "names no server");
+    refuse_config("join", "at least one server");
     set(&config.join, "a:1,,b:1");
-    refuse_config("join", "not of the form host:port");
+    refuse_config("join", "must be host:port");
     set(&config.join, "a:1,b:1,a:1");
     refuse_config("join", "twice");
     set(&config.join, "a:1,b:1,http://c:1");
-    refuse_config("join", "without a scheme");
+    refuse_config("join", "without a URL scheme");
     config.bootstrap_expect = -1;
     refuse_config("bootstrap-expect", "between 0 and 9");
     config.bootstrap_expect = 10;
@@ -243,7 +243,7 @@ END_TEST
 START_TEST(numbers_have_bounds_that_are_named)
 {
     config.lease_ms = LIMIT_LEASE_MIN_MS - 1;
-    refuse_config("lease-ms", "is 1999, and must lie between 2000 and 300000");
+    refuse_config("lease-ms", "is 1999, but must be between 2000 and 300000");
     config.lease_ms = G_MAXINT64;
     refuse_config("lease-ms", "is 9223372036854775807");
     config.lease_ms = LIMIT_LEASE_MAX_MS;

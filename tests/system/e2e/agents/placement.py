@@ -224,7 +224,7 @@ def a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
         0.1,
     )
     expect_equal((node["eligible"], node["state"]), (False, "ready"), "the node")
-    expect("run elsewhere" in node["reason"], f"the node's reason: {node['reason']!r}")
+    expect("run on other nodes" in node["reason"], f"the node's reason: {node['reason']!r}")
     expect(node["penalty"] >= 24, f"the node's penalty: {node['penalty']}")
     for child in cluster.children():
         expect(

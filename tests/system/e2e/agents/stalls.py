@@ -48,9 +48,12 @@ def an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
             30 * cluster.slow,
             0.1,
         )
-        expect("its agent hangs" in node["reason"], node)
+        expect("agent is not responding" in node["reason"], node)
         alarms = cluster.get("/v1/cluster").json["alarms"]
-        expect(any(f"{name}: its agent hangs" in alarm["detail"] for alarm in alarms), alarms)
+        expect(
+            any(f"{name}: the agent is not responding" in alarm["detail"] for alarm in alarms),
+            alarms,
+        )
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
         expect(
             cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
@@ -148,7 +151,7 @@ def an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
             20 * cluster.slow,
             0.1,
         )
-        expect("its agent hangs" not in cluster.node("n1")["reason"], cluster.node("n1"))
+        expect("agent is not responding" not in cluster.node("n1")["reason"], cluster.node("n1"))
         expect(process_alive(pids["quiet"]), "a child was ended that has nothing to do with it")
     cluster.wait_state("stopped", "stopped", seconds=30 * cluster.slow)
     wait_until(

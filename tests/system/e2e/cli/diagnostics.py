@@ -34,7 +34,7 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
         (
             DONE,
             "all is well: 1 server, 2 nodes that are ready, 1 child\n"
-            "The cluster has no server to spare. "
+            "The cluster cannot lose any server. "
             "Children would survive an outage of the servers.\n"
             f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
         ),

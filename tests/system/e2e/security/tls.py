@@ -810,4 +810,4 @@ def a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(cluste
         expect_refused(cluster, "not for its address", *server.arguments[1:], *server.flags, *more)
     server.start()
     wait_until("it takes a plain write", lambda: server.put("web"), 10 * cluster.slow)
-    expect("protects Raft alone" in server.log_text(), "it gives no warning")
+    expect("protects only Raft traffic" in server.log_text(), "it gives no warning")

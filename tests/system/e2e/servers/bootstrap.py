@@ -122,7 +122,9 @@ def a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
         expect_equal(
             lost.process.wait(20 * cluster.slow), 1, "exit code of the server without its disk"
         )
-        expect("it was lost" in lost.log_text(), f"it does not say why: {lost.log_text()[-500:]}")
+        expect(
+            "has lost its data" in lost.log_text(), f"it does not say why: {lost.log_text()[-500:]}"
+        )
         wait_until("the others take writes", lambda: servers[0].put("after"), 10 * cluster.slow)
         expect_equal(view_of(servers[0])[0], view[0], "the cluster's id")
 

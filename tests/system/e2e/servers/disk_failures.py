@@ -283,7 +283,7 @@ def a_server_that_waits_for_the_others_stops_cleanly(cluster):
         server.start()
         wait_until(
             "it waits",
-            lambda: "waiting for the first servers" in server.log_text(),
+            lambda: "waiting for the initial servers" in server.log_text(),
             10 * cluster.slow,
         )
         expect_equal(server.end(signal.SIGTERM), 0, "exit code")
@@ -386,7 +386,7 @@ def a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         expect_equal(
             (status, reason["code"], reason["retryable"]), (503, "unavailable", True), "the refusal"
         )
-        expect("kept free" in reason["detail"], f"it does not say why: {reason}")
+        expect("MiB reserved" in reason["detail"], f"it does not say why: {reason}")
         for _ in range(10):
             expect_equal(
                 leader.api("GET", "/v1/children?consistent&limit=1")[0], 200, "a consistent read"
@@ -450,7 +450,7 @@ def a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(clus
         grown.disks[server].fill()
         wait_until(
             "the server knows that its disk is full",
-            lambda: "has 0.0 MiB left" in str(cluster_of(server)),
+            lambda: ": 0.0 MiB free" in str(cluster_of(server)),
             10 * cluster.slow,
         )
         os.kill(pid, signal.SIGKILL)

@@ -216,7 +216,7 @@ def copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
             disk.fill()
             wait_until(
                 "it says that there is no room",
-                lambda: "kept free" in alarms_of(server).get("snapshot_failed", ""),
+                lambda: "MiB reserved" in alarms_of(server).get("snapshot_failed", ""),
                 20 * cluster.slow,
             )
             expect_equal(len(copies_in(folder)), 2, "copies that are left")
