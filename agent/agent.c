@@ -144,7 +144,7 @@ static void on_cluster_written(uv_work_t *work, int status)
     g_autoptr(GError) error = g_steal_pointer(&agent->cluster_save.error);
     (void)status;
     if (error == NULL) return;
-    g_warning("the cluster's id is not stored yet: %s", error->message);
+    g_warning("cannot store the cluster id, will retry: %s", error->message);
     agent->cluster_save.next_ms = clock_boot_ms() + CLUSTER_AGAIN_MS;
 }
 
@@ -167,9 +167,10 @@ static char *describe_wrong_cluster(const struct agent *agent)
     const char *refusal = session_wrong_cluster(agent->session);
     if (refusal == NULL) return NULL;
     return g_strdup_printf(
-        "%s. The agent keeps trying. Check --servers, and whether that server has started without "
-        "its data directory. To join that cluster instead, stop the agent, delete the files "
-        "cluster-id and agent-id in %s, and start it again",
+        "%s. The agent keeps retrying. Check --servers, and check whether that "
+        "server was started without its data directory. To join that cluster "
+        "instead, stop the agent, delete the files cluster-id and agent-id in %s, "
+        "and start the agent again",
         refusal, agent->options->data_dir);
 }
 
@@ -266,8 +267,8 @@ static void on_stop_signal(bool from_warden, void *data)
     if (from_warden) {
         agent_leave(agent);
     } else if (!agent->leaving && !agent->restarting) {
-        g_message("asked to end: the warden starts another agent, and the children run on; to stop "
-                  "them too, ask the warden, pid %d",
+        g_message("stop signal received: the warden will start a new agent and the children "
+                  "keep running; to stop the children too, signal the warden (pid %d)",
                   (int)getppid());
         agent->restarting = true;
         deadline_set(&agent->exit_soon, clock_boot_ms() + RESTART_MS);
@@ -280,7 +281,7 @@ static void on_stop_signal(bool from_warden, void *data)
 static bool check_warden(GError **error)
 {
     if (!warden_is_gone(WARDEN_SOCKET_FD)) return true;
-    return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
+    return error_set(error, ERROR_DISCONNECTED, "the warden has exited");
 }
 
 static bool write_pid(struct agent *agent, GError **error)
@@ -291,7 +292,7 @@ static bool write_pid(struct agent *agent, GError **error)
     if (!check_warden(error)) return false;
     g_autoptr(GError) failure = NULL;
     if (!store_claim(agent->store, agent->pid_file, &failure)) /* the children matter more */
-        g_warning("%s: going on without it", failure->message);
+        g_warning("%s; continuing without a pid file", failure->message);
     return true;
 }
 
@@ -311,7 +312,7 @@ static void on_servers(const char *servers, void *data)
     g_autoptr(GError) error = NULL;
     /* If this fails, the next agent has only the configured servers. */
     if (!store_save_servers(agent->store, agent->options->servers, servers, &error))
-        g_warning("the servers are not kept why=%s", error->message);
+        g_warning("cannot save the server list error=%s", error->message);
 }
 
 char *agent_all_servers(const struct agent_options *options)
@@ -423,10 +424,10 @@ static bool open_link(struct agent *agent, GError **error)
 {
     struct stat status;
     if (fstat(WARDEN_SOCKET_FD, &status) != 0 || !S_ISSOCK(status.st_mode))
-        return error_set(
-            error, ERROR_INVALID,
-            "descriptor %d is not a warden's socket: an agent is started by brood-warden",
-            WARDEN_SOCKET_FD);
+        return error_set(error, ERROR_INVALID,
+                         "file descriptor %d is not a warden socket: the agent must be started by "
+                         "brood-warden",
+                         WARDEN_SOCKET_FD);
     fcntl(WARDEN_SOCKET_FD, F_SETFD, FD_CLOEXEC);
     fcntl(WARDEN_LEASE_FD, F_SETFD, FD_CLOEXEC);
     struct warden_link_hooks hooks = agent_warden_hooks;
@@ -463,8 +464,9 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->store = store_open(options->data_dir, options->secret_keys, error);
     if (agent->store == NULL) return false;
     if (store_identity(agent->store)->was_copied) {
-        g_warning("the data directory was copied or restored: this is another agent now id=%s",
-                  store_identity(agent->store)->id);
+        g_warning(
+            "the data directory was copied or restored, so the agent has a new identity id=%s",
+            store_identity(agent->store)->id);
     }
     if (!write_pid(agent, error)) return false;
     if (!agent_recall(agent, error)) return false;
@@ -533,7 +535,7 @@ static _Noreturn void become_warden(struct agent *agent)
     sigprocmask(SIG_SETMASK, &none, NULL);
     log_flush();
     execv(options->warden_argv[0], options->warden_argv);
-    g_warning("run '%s': %s", options->warden_argv[0], g_strerror(errno));
+    g_warning("cannot execute '%s': %s", options->warden_argv[0], g_strerror(errno));
     log_flush();
     _exit(1);
 }
@@ -572,12 +574,12 @@ void agent_outlive_warden(struct agent *agent)
     int lock = acquire_warden_lock(agent->options->data_dir);
     if (lock < 0 && errno == EWOULDBLOCK) {
         /* Another warden was started while this agent was paused. The processes are its own. */
-        g_warning("nothing is ended: the data directory belongs to another warden");
+        g_warning("not killing leftover processes: the data directory belongs to another warden");
         return;
     }
     if (!agent->reporting_leave) keep_lease(agent); /* a leave has given it up */
     if (!agent_empty_leftovers(agent))
-        g_warning("some processes of the dead warden cannot be killed");
+        g_warning("cannot kill some processes left by the previous warden");
     if (lock >= 0) close(lock);
 }
 
@@ -593,12 +595,12 @@ int agent_main(const struct agent_options *options)
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);
     if (opened && warden_link_serving(agent.link, &error)) {
-        g_message("agent of node=%s http=%s", options->name, agent_http_address(agent.http));
+        g_message("agent started node=%s http=%s", options->name, agent_http_address(agent.http));
         heap_trim_open(&trim, &agent.loop);
         uv_run(&agent.loop, UV_RUN_DEFAULT);
         heap_trim_close(&trim);
     } else {
-        g_warning("start the agent: %s", error->message);
+        g_warning("cannot start the agent: %s", error->message);
     }
     if (agent.restarting && !agent.warden_lost) {
         logs_close(agent.logs); /* flushes; the next agent takes over the rest */

@@ -114,7 +114,7 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
     struct log_request_query query;
     const char *fault = NULL, *field = "";
     if (!name_is_valid(name))
-        return respond_problem(connection, FAULT_INVALID, "", "this is not a name of a child");
+        return respond_problem(connection, FAULT_INVALID, "", "invalid child name");
     if (!log_request_parse(connection, &query, &fault, &field))
         return respond_problem(connection, FAULT_INVALID, field, fault);
     struct log_request_hooks hooks = {http, wake, is_over};
@@ -130,7 +130,8 @@ static enum MHD_Result begin_messages(struct agent_http *http, struct MHD_Connec
 {
     struct message_request_hooks hooks = {http->hooks.channels, http, runs, wake};
     if (http->message_requests >= MESSAGE_REQUESTS_MAX)
-        return respond_problem(connection, FAULT_THROTTLED, "", "too many messages are under way");
+        return respond_problem(connection, FAULT_THROTTLED, "",
+                               "too many message requests are in progress");
     http->message_requests += 1;
     *slot = pending_open(http, connection,
                          (struct pending){.message = message_request_open(connection, &hooks)});
@@ -158,7 +159,7 @@ static enum MHD_Result continue_logs(const struct pending *pending,
 {
     if (!log_request_is_ready(pending->log)) return MHD_NO;
     if (!log_request_has_found(pending->log) && !pending->is_known)
-        return respond_problem(connection, FAULT_NOT_FOUND, "", "no such child on this node");
+        return respond_problem(connection, FAULT_NOT_FOUND, "", "child not found on this node");
     return log_request_respond(pending->log);
 }
 
@@ -192,7 +193,9 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     if (header(connection, "Origin") != NULL ||
         origin_site_is_foreign(header(connection, "Sec-Fetch-Site")) ||
         !origin_host_is_known(header(connection, "Host"), NULL, names)) {
-        return fault_set(fault, FAULT_FORBIDDEN, "", "Host or Origin is that of a web page");
+        return fault_set(
+            fault, FAULT_FORBIDDEN, "",
+            "permission denied: the Host or Origin header indicates a request from a web page");
     }
     struct tls_connection *tls = connections_find(connection)->tls;
     if (tls == NULL || strcmp(path, "/livez") == 0) return true;
@@ -203,9 +206,9 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     if (sender.role == TLS_SERVER) return true;
     enum fault_code code = sender.role == TLS_NOBODY ? FAULT_UNAUTHORIZED : FAULT_FORBIDDEN;
     if (strcmp(path, PATH_METRICS) != 0)
-        return fault_set(fault, code, "", "an agent answers only to a server's certificate");
+        return fault_set(fault, code, "", "requests to an agent require a server certificate");
     return (sender.role == TLS_CLIENT && strcmp(sender.name, METRICS_CLIENT) == 0) ||
-           fault_set(fault, code, "", "an agent's metrics need the certificate of the client '%s'",
+           fault_set(fault, code, "", "agent metrics require the certificate of the client '%s'",
                      METRICS_CLIENT);
 }
 
@@ -237,9 +240,10 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     bool is_metrics = strcmp(path, PATH_METRICS) == 0;
     g_autofree char *name = name_in_path(path);
     if (!is_live && !is_usage && !is_metrics && name == NULL)
-        return respond_problem(connection, FAULT_NOT_FOUND, "", "there is no such path");
+        return respond_problem(connection, FAULT_NOT_FOUND, "", "path not found");
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0)
-        return respond_problem(connection, FAULT_NOT_ALLOWED, "", "only GET is possible here");
+        return respond_problem(connection, FAULT_NOT_ALLOWED, "",
+                               "method not allowed: only GET is supported");
     if (is_live) return respond_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
     if (is_usage) return respond_usage(http, connection);
     if (is_metrics) return respond_metrics(http, connection);
@@ -298,7 +302,7 @@ static bool listen_with_fallback(const char *address, int *fd, unsigned *port, G
     if (listener_open(address, fd, 1, port, &first_error)) return true;
     g_autofree char *any_port = errno == EADDRINUSE ? with_port(address, 0) : NULL;
     if (any_port != NULL && listener_open(any_port, fd, 1, port, NULL)) {
-        g_warning("%s: it listens on another port", first_error->message);
+        g_warning("%s; listening on another port", first_error->message);
         return true;
     }
     g_propagate_error(error, g_steal_pointer(&first_error));

@@ -56,7 +56,7 @@ static bool agent_save_record(struct agent *agent, const char *name, GError **er
 static void agent_fail_start(struct agent *agent, const struct supervisor_effect *effect,
                              const struct start_failure *failure)
 {
-    g_warning("not started name=%s why=%s", effect->name, failure->reason);
+    g_warning("not started name=%s reason=%s", effect->name, failure->reason);
     struct failed_start *failed = g_new(struct failed_start, 1);
     *failed =
         (struct failed_start){g_strdup(effect->name), effect->epoch, effect->incarnation, *failure};
@@ -112,7 +112,7 @@ static bool record_start(struct agent *agent, const struct supervisor_effect *ef
     /* Save first: this has a timeout, while making the child's directory on that disk has none. */
     if (!agent_save_record(agent, effect->name, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                                    "its record cannot be kept: %s", error->message);
+                                    "cannot save the child's record: %s", error->message);
         return false;
     }
     return true;
@@ -125,7 +125,7 @@ static bool send_order(struct agent *agent, struct launch_order *order,
     g_autofree char *cleanup_file = NULL;
     if (!cleanups_record(agent->cleanups, order, spec, &cleanup_file, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                                    "its clean-up cannot be recorded: %s", error->message);
+                                    "cannot record the clean-up: %s", error->message);
         return false;
     }
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, spec->name);
@@ -202,7 +202,8 @@ static void on_account(const struct account *account, const struct start_failure
         end_awaited(awaited, account, failure);
         return;
     }
-    g_message("data directory of %s goes to uid %u", awaited->name, account->uid);
+    g_message("changing the owner of the data directory name=%s uid=%u", awaited->name,
+              account->uid);
     awaited->owner_change = owner_change_begin(agent->owner_changes, agent->launch, spec, account,
                                                on_owner_changed, awaited);
 }
@@ -330,7 +331,7 @@ static void on_artifacts(const GError *error, void *data)
     } else {
         struct start_failure failure = start_failure_of(
             BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT, error_is(error, ERROR_AGAIN),
-            "its artifacts cannot be fetched: %s", error->message);
+            "cannot fetch artifacts: %s", error->message);
         agent_fail_start(agent, &awaited->effect, &failure);
         g_hash_table_remove(agent->awaited, awaited->name);
     }
@@ -372,11 +373,11 @@ static bool cancel_start(struct agent *agent, const struct supervisor_effect *ef
     struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, effect->name);
     if (awaited == NULL) return false;
     struct start_failure failure = start_failure_of(
-        BROOD__CHILD_STATUS__FAILURE__START_FAILED, true, "it was stopped before its %s",
-        awaited->fetch != NULL                            ? "artifacts were fetched"
-        : awaited->owner_change != NULL                   ? "files had their new owner"
-        : awaited->lookup != NULL || agent->looks_up_self ? "user was found"
-                                                          : "turn came");
+        BROOD__CHILD_STATUS__FAILURE__START_FAILED, true, "stopped while waiting for %s",
+        awaited->fetch != NULL          ? "artifacts to be fetched"
+        : awaited->owner_change != NULL ? "the owner of the data directory to be changed"
+        : awaited->lookup != NULL || agent->looks_up_self ? "the user lookup"
+                                                          : "its turn to start");
     if (awaited->fetch != NULL) artifact_wait_cancel(awaited->fetch);
     if (awaited->lookup != NULL) account_lookup_cancel(awaited->lookup);
     if (awaited->owner_change != NULL) owner_change_cancel(awaited->owner_change);
@@ -414,7 +415,7 @@ static void carry_out_delay(struct agent *agent, const struct supervisor_effect 
     if (!agent->stops_all) return;
     postpone_leave_limit(agent, effect->delay_ms);
     if (!warden_link_delay_leave(agent->link, effect->delay_ms, &error))
-        g_warning("delay name=%s: %s", effect->name, error->message);
+        g_warning("cannot delay the stop name=%s error=%s", effect->name, error->message);
 }
 
 static void carry_out_stop(struct agent *agent, const struct supervisor_effect *effect)
@@ -425,7 +426,7 @@ static void carry_out_stop(struct agent *agent, const struct supervisor_effect *
               effect->epoch, effect->signal, effect->kill_after_ms);
     if (cancel_start(agent, effect)) return;
     if (!warden_link_stop(agent->link, &identity, effect->signal, effect->kill_after_ms, &error))
-        g_warning("stop name=%s: %s", effect->name, error->message);
+        g_warning("cannot stop the child name=%s error=%s", effect->name, error->message);
     await_stop(agent, effect);
 }
 
@@ -433,9 +434,9 @@ static void carry_out_extend(struct agent *agent, const struct supervisor_effect
 {
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
-    g_message("more time to stop name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
+    g_message("stop timeout extended name=%s ms=%" PRId64, effect->name, effect->kill_after_ms);
     if (!warden_link_extend(agent->link, &identity, effect->kill_after_ms, &error))
-        g_warning("extend name=%s: %s", effect->name, error->message);
+        g_warning("cannot extend the stop timeout name=%s error=%s", effect->name, error->message);
     await_stop(agent, effect);
 }
 
@@ -445,7 +446,7 @@ static void carry_out_signal(struct agent *agent, const struct supervisor_effect
     struct warden_identity identity = identity_of(effect);
     g_message("signal name=%s signal=%d", effect->name, effect->signal);
     if (!warden_link_signal(agent->link, &identity, effect->signal, &error))
-        g_warning("signal name=%s: %s", effect->name, error->message);
+        g_warning("cannot signal the child name=%s error=%s", effect->name, error->message);
 }
 
 static void carry_out_runner_request(struct agent *agent, const struct supervisor_effect *effect)
@@ -453,13 +454,14 @@ static void carry_out_runner_request(struct agent *agent, const struct superviso
     g_autoptr(GError) error = NULL;
     struct warden_identity identity = identity_of(effect);
     if (!warden_link_runner_request(agent->link, &identity, effect->request, effect->value, &error))
-        g_warning("ask the runner name=%s: %s", effect->name, error->message);
+        g_warning("cannot send a request to the runner name=%s error=%s", effect->name,
+                  error->message);
 }
 
 static void note_unsaved(struct agent *agent, const char *name, const char *why)
 {
     if (!g_hash_table_contains(agent->unsaved, name)) {
-        g_warning("record name=%s: %s", name, why);
+        g_warning("cannot update the child's record name=%s error=%s", name, why);
         g_hash_table_add(agent->unsaved, g_strdup(name));
     }
     deadline_set(&agent->save_again, clock_boot_ms() + SAVE_AGAIN_MS);
@@ -530,8 +532,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
         reported.incarnation -= 1;
     reported.pid = reports_shown_pid(status);
     const struct awaited_start *awaited = g_hash_table_lookup(agent->awaited, status->name);
-    if (awaited != NULL && awaited->fetch != NULL)
-        reported.reason = (char *)"fetching its artifacts";
+    if (awaited != NULL && awaited->fetch != NULL) reported.reason = (char *)"fetching artifacts";
     if (awaited != NULL && awaited->awaits_cleanup)
         reported.reason = (char *)"waiting for the clean-up of an earlier start";
     artifact_needs_show(agent->artifacts, &reported);
@@ -546,7 +547,8 @@ static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *s
     Brood__ChildStatus reported = *status;
     if (!may_report(agent, status)) {
         reported.state = BROOD__CHILD_STATE__STOPPING;
-        reported.reason = (char *)"it has ended, but its node cannot record that: check its disk";
+        reported.reason =
+            (char *)"exited, but the node cannot record the exit: check the node's disk";
         reported.ended = reported.limit_reached = reported.has_failure = FALSE;
         reported.last_exit = NULL; /* it is counted with the end */
     }
@@ -628,7 +630,7 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
     g_array_set_size(agent->effects.items, 0);
     if (!supervisor_step(agent->supervisor, clock_boot_ms(), clock_wall_ms(), event,
                          &agent->effects, &error))
-        g_message("not taken: %s", error->message);
+        g_message("event ignored: %s", error->message);
     for (guint i = 0; i < agent->effects.items->len; i++)
         carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i),
                   event->kind);
@@ -711,7 +713,7 @@ static void recall_one(const Brood__AgentRecord *record, void *data)
 {
     struct agent *agent = data;
     if (!supervisor_recall(agent->supervisor, record, store_identity(agent->store)->same_boot))
-        g_warning("a record makes no sense name=%s", record->status->name);
+        g_warning("invalid child record ignored name=%s", record->status->name);
     else artifact_needs_update(agent->artifacts, record->status->name);
 }
 
@@ -722,7 +724,7 @@ bool agent_recall(struct agent *agent, GError **error)
     agent->awaited = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, awaited_start_free);
     agent->unsaved = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     if (!store_each(agent->store, recall_one, agent, error)) return false;
-    g_message("recalled children=%zu same_boot=%d", supervisor_count(agent->supervisor),
+    g_message("records loaded children=%zu same_boot=%d", supervisor_count(agent->supervisor),
               store_identity(agent->store)->same_boot);
     return true;
 }

@@ -12,7 +12,8 @@ static void finish(struct agent *agent)
     g_autoptr(GError) error = NULL;
     if (agent->finished) return;
     agent->finished = true;
-    if (!warden_link_shutdown(agent->link, &error)) g_warning("shutdown: %s", error->message);
+    if (!warden_link_shutdown(agent->link, &error))
+        g_warning("cannot request the warden's shutdown: %s", error->message);
     deadline_set(&agent->exit_soon, clock_boot_ms() + FLUSH_MS);
 }
 
@@ -29,7 +30,7 @@ void agent_leave_check(struct agent *agent)
         supervisor_any_alive(agent->supervisor) || cleanups_are_running(agent->cleanups))
         return;
     agent->reporting_leave = true;
-    g_message("no child is left: giving up the lease");
+    g_message("all children have stopped; releasing the lease");
     deadline_set(&agent->leave_limit, UINT64_MAX);
     session_leave(agent->session, REPORT_MS);
 }
@@ -70,6 +71,6 @@ void agent_on_leave_limit(void *data)
         deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
         return;
     }
-    g_warning("some children do not stop: the warden kills them");
+    g_warning("some children did not stop in time; the warden will kill them");
     finish(agent);
 }

@@ -26,7 +26,7 @@ static bool check_directory(const char *directory, GError **error)
     g_autofree char *logs = g_build_filename(directory, "logs", NULL);
     g_autofree char *records = g_build_filename(directory, "children.records", NULL);
     if (small_file_replace(probe, "", 0, NULL)) unlink(probe);
-    if (g_mkdir_with_parents(logs, 0700) != 0) return fail_errno(error, "make directory", logs);
+    if (g_mkdir_with_parents(logs, 0700) != 0) return fail_errno(error, "create directory", logs);
     int file = open(records, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (file < 0) return fail_errno(error, "open", records);
     close(file);
@@ -59,8 +59,8 @@ static bool check_program(const char *path, int usage_code, GError **error)
     if (ran && WIFEXITED(status) && WEXITSTATUS(status) == usage_code) return true;
     const char *why = !ran              ? failure->message
                       : *output != '\0' ? g_strchomp(output)
-                                        : "it is damaged";
-    return error_set(error, ERROR_FAILED, "the installation has no working %s: %s", path, why);
+                                        : "the program is damaged";
+    return error_set(error, ERROR_FAILED, "cannot run the installed program %s: %s", path, why);
 }
 
 static bool check_installation(const struct agent_options *options, GError **error)

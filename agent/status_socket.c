@@ -40,7 +40,7 @@ static struct sockaddr_un address_in(int directory, const char *name)
 
 static void *fail(GError **error, const char *action, const char *data_dir, const char *name)
 {
-    error_set(error, error_code_from_errno(errno), "%s %s/%s: %s", action, data_dir, name,
+    error_set(error, error_code_from_errno(errno), "cannot %s %s/%s: %s", action, data_dir, name,
               g_strerror(errno));
     return NULL;
 }

@@ -31,9 +31,11 @@ static void on_hello(const struct warden_hello *message, void *data)
     struct warden_lease *lease = &agent->inherited_lease;
     if (!store_take_lease(agent->store, lease) || message->lease.end_ms != 0)
         *lease = message->lease;
-    else if (!warden_link_lease(agent->link, lease, &error)) g_warning("lease: %s", error->message);
+    else if (!warden_link_lease(agent->link, lease, &error))
+        g_warning("cannot send the lease to the warden: %s", error->message);
     uint64_t end_ms = lease->end_ms;
-    g_message("hello children=%u containment=%s agent_starts=%u lease_left_ms=%" PRId64,
+    g_message("connected to the warden children=%u containment=%s agent_starts=%u "
+              "lease_left_ms=%" PRId64,
               message->child_count, agent->weak ? "weak" : "cgroup", message->agent_starts,
               end_ms > clock_boot_ms() ? (int64_t)(end_ms - clock_boot_ms()) : 0);
 }
@@ -124,7 +126,8 @@ static void forget_end(struct agent *agent, const struct warden_identity *identi
     bool started_again = status != NULL && (status->epoch != identity->epoch ||
                                             status->incarnation != identity->incarnation);
     if (!started_again && !agent->warden_lost && !warden_link_forget(agent->link, identity, &error))
-        g_warning("forget name=%s: %s", identity->name, error->message);
+        g_warning("cannot acknowledge the exit to the warden name=%s error=%s", identity->name,
+                  error->message);
     if (agent->leaving) agent_leave_check(agent);
 }
 
@@ -136,7 +139,8 @@ void agent_on_cleaned(const struct supervisor_event *event, void *data)
                                       .incarnation = event->incarnation | WARDEN_CLEANUP};
     g_strlcpy(process.name, event->name, sizeof process.name);
     if (!warden_link_forget(agent->link, &process, &error))
-        g_warning("forget name=%s: %s", event->name, error->message);
+        g_warning("cannot acknowledge the exit to the warden name=%s error=%s", event->name,
+                  error->message);
     /* If a start waits, the supervisor has dealt with this end already, or never knew of it. */
     if (!agent_resume_start(agent, event->name)) agent_feed(agent, event);
     logs_notify(agent->logs, event->name);
@@ -158,7 +162,7 @@ static void feed_not_started(struct agent *agent, const struct warden_not_starte
     if (message->step == WARDEN_STEP_EXEC && spec_needs_runner(spec))
         event.failure = start_failure_of(
             BROOD__CHILD_STATUS__FAILURE__START_FAILED, event.failure.retry,
-            "brood-runner, which belongs beside brood-warden, cannot be executed: %s",
+            "cannot execute brood-runner, which must be installed next to brood-warden: %s",
             g_strerror(message->error));
     if (message->step == WARDEN_STEP_LIMITS) {
         g_autofree char *refused = launch_find_refused_limit(spec->limits);
@@ -283,7 +287,7 @@ static void on_empty(const struct warden_exited *message, void *data)
 static void on_fenced(void *data)
 {
     (void)data;
-    g_warning("the lease has ended: what may not outlive it is being stopped");
+    g_warning("lease expired: stopping the children that require a lease");
 }
 
 static void on_unkillable(const struct warden_unkillable *message, void *data)
@@ -318,7 +322,7 @@ static void on_watchdog(const struct warden_watchdog *message, void *data)
 static void on_lost(void *data)
 {
     struct agent *agent = data;
-    g_warning("the warden is gone");
+    g_warning("the warden has exited");
     agent->warden_lost = true;
     uv_stop(&agent->loop);
 }

@@ -89,7 +89,7 @@ static void complete_output(int output[2])
     for (size_t i = 0; i < 2; i++) {
         if (output[i] < 0) output[i] = ended_stream();
         if (output[i] >= 0 && set_nonblocking(output[i])) continue;
-        g_warning("no descriptor for the output of a child: %s", g_strerror(errno));
+        g_warning("no file descriptor for a child's output: %s", g_strerror(errno));
         close_all(output, 2);
         return;
     }
@@ -98,7 +98,7 @@ static void complete_output(int output[2])
 static void complete_channel(int *channel)
 {
     if (*channel < 0 || set_nonblocking(*channel)) return;
-    g_warning("the channel of a child cannot be used: %s", g_strerror(errno));
+    g_warning("cannot use a child's channel: %s", g_strerror(errno));
     close_all(channel, 1);
 }
 
@@ -129,7 +129,7 @@ static void dispatch_notify(struct warden_link *link, const void *message, int *
     descriptors[0] = -1;
     close_all(descriptors, DESCRIPTORS_MAX);
     if (notify >= 0) link->hooks.notify(message, notify, link->hooks.data);
-    else g_warning("no descriptor for the notices of a child: %s", g_strerror(errno));
+    else g_warning("no file descriptor for a child's notify socket: %s", g_strerror(errno));
 }
 
 /* Hands `descriptors` on with the kinds that have them, and closes them with the others. */
@@ -185,7 +185,7 @@ static bool receive(struct warden_link *link)
     const struct warden_header *message = (const struct warden_header *)link->buffer;
     if (header.msg_flags & MSG_TRUNC || (size_t)size < sizeof *message ||
         message->size != (size_t)size || size_of(message->kind) != (size_t)size) {
-        g_warning("a message of the warden (%zd bytes) is not understood", size);
+        g_warning("invalid message from the warden (%zd bytes)", size);
         close_all(descriptors, DESCRIPTORS_MAX);
         return true;
     }
@@ -234,7 +234,7 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
                          GError **error)
 {
     if (link->lost || link->closing)
-        return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
+        return error_set(error, ERROR_DISCONNECTED, "the warden has exited");
     /* A thousand starts come in one turn of the loop. The warden need not wait for its end. */
     if (!urgent) send_waiting(link);
     if (urgent || (link->waiting == NULL && has_room(link))) {
@@ -242,7 +242,8 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
         case SENT: return true;
         case SENT_NOT_YET: break;
         case SENT_NEVER:
-            error_set(error, ERROR_DISCONNECTED, "tell the warden: %s", g_strerror(errno));
+            error_set(error, ERROR_DISCONNECTED, "cannot send to the warden: %s",
+                      g_strerror(errno));
             return false;
         }
     }
@@ -433,7 +434,7 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     int type = 0;
     socklen_t size = sizeof type;
     if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) != 0 || type != SOCK_SEQPACKET) {
-        error_set(error, ERROR_FAILED, "descriptor %d is not the socket of a warden", fd);
+        error_set(error, ERROR_FAILED, "file descriptor %d is not a warden socket", fd);
         if (fd >= 0) close(fd);
         return NULL;
     }
@@ -444,7 +445,7 @@ struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warde
     link->hooks = *hooks;
     int status = uv_poll_init(loop, &link->poll, fd);
     if (status != 0) {
-        error_set(error, ERROR_FAILED, "watch the socket of the warden: %s", uv_strerror(status));
+        error_set(error, ERROR_FAILED, "cannot watch the warden socket: %s", uv_strerror(status));
         close(fd);
         g_free(link);
         return NULL;

@@ -172,8 +172,8 @@ static char *restart_reason(const struct child_record *old, const struct child_r
     if (!lives || !ended) return NULL;
     if (next->exit_oom) return g_strdup("started again: it was out of memory");
     if (next->exit_signal != NULL)
-        return g_strdup_printf("started again: killed by %s", next->exit_signal);
-    return g_strdup_printf("started again: exit code %d", next->exit_code);
+        return g_strdup_printf("started again: killed by signal %s", next->exit_signal);
+    return g_strdup_printf("started again: exited with code %d", next->exit_code);
 }
 
 static void add_child_event(struct state *state, const char *type, const struct child_record *old,

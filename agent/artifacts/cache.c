@@ -258,10 +258,11 @@ static void job_finish(void *data, bool abandoned)
     else g_hash_table_remove(cache->present, job->folder);
     if (job->kind == JOB_MEASURE) remove_oldest(cache);
     else if (job->error == NULL && job->kind != JOB_STAT)
-        g_message("artifacts %s folder=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
+        g_message("artifacts %s directory=%s", job->kind == JOB_FETCH ? "fetched" : "removed",
                   job->folder);
     else if (job->error != NULL && !job->cancelled)
-        g_warning("artifacts folder=%s: %s", job->folder, job->error->message);
+        g_warning("artifact operation failed directory=%s error=%s", job->folder,
+                  job->error->message);
     for (struct artifact_wait *wait; (wait = g_queue_pop_head(&job->waits)) != NULL;) {
         if (job->present || job_serves(job, wait)) {
             wait->done(job->error, wait->data);

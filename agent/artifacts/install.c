@@ -81,9 +81,9 @@ static bool await_unpacker(const struct install *install, pid_t pid, int output,
     if (status == 0) return true;
     char message[256] = "";
     if (read(output, message, sizeof message - 1) <= 0)
-        g_snprintf(message, sizeof message, "brood-unpack ended with wait status %d", status);
+        g_snprintf(message, sizeof message, "brood-unpack failed with wait status %d", status);
     bool full = WIFEXITED(status) && WEXITSTATUS(status) == ENOSPC;
-    return error_set(error, full ? ERROR_NO_SPACE : ERROR_INVALID, "unpack: %s",
+    return error_set(error, full ? ERROR_NO_SPACE : ERROR_INVALID, "cannot unpack the archive: %s",
                      g_strchomp(message));
 }
 
@@ -117,7 +117,7 @@ static bool place_file(const struct install *install, const Brood__Artifact *art
     g_autofree char *folder = g_path_get_dirname(path);
     return (g_mkdir_with_parents(folder, 0755) == 0 && chmod(file, 0755) == 0 &&
             rename(file, path) == 0) ||
-           fail_errno(error, "make", target);
+           fail_errno(error, "create", target);
 }
 
 static bool for_each(const struct install *install, step *run_step, GError **error)
@@ -137,7 +137,7 @@ static bool for_each(const struct install *install, step *run_step, GError **err
 static bool make_folder(const char *path, mode_t mode, GError **error)
 {
     return ((mkdir(path, mode) == 0 || errno == EEXIST) && chmod(path, mode) == 0) ||
-           fail_errno(error, "make", path);
+           fail_errno(error, "create", path);
 }
 
 /* The agent writes below the root only after the links there were checked. The second adoption
@@ -162,7 +162,7 @@ bool artifacts_install(const struct artifact_order *order, const char *path, con
     struct install install = {order, unpacker, cancelled, part, root};
     bool done = make_folder(cache, 0711, error) && make_folder(part, 0700, error) &&
                 fill(&install, error) &&
-                (rename(root, path) == 0 || fail_errno(error, "make", path));
+                (rename(root, path) == 0 || fail_errno(error, "create", path));
     if (!error_is(*error, ERROR_AGAIN)) folder_remove(part, NULL);
     return done;
 }

@@ -43,12 +43,12 @@ static int sanitize_one(const char *path, const struct stat *status, int kind, s
 {
     if (kind == FTW_DNR || kind == FTW_NS) return refuse(path, "cannot be read");
     if (status->st_uid != geteuid() && lchown(path, geteuid(), getegid()) != 0)
-        return failed("take over", path);
+        return failed("change the owner of", path);
     if (kind == FTW_SL) {
         g_autofree char *target = g_file_read_link(path, walking.error);
         if (target == NULL) return 1;
         bool inside = artifact_link_stays_inside(target, (unsigned)place->level - 1);
-        return inside ? 0 : refuse(path, "is a link that leads out of its folder");
+        return inside ? 0 : refuse(path, "is a link that points outside the artifact directory");
     }
     if (kind != FTW_DP && !S_ISREG(status->st_mode)) return refuse(path, "is a special file");
     mode_t mode = kind == FTW_DP || (status->st_mode & 0111) != 0 ? 0755 : 0644;

@@ -69,7 +69,7 @@ static void kill_cgroup(const struct check_command *command)
     int file = open(path, O_WRONLY | O_CLOEXEC);
     if (file < 0) return;
     if (write(file, "1", 1) != 1 && errno != ENODEV)
-        g_warning("write %s: %s", path, g_strerror(errno));
+        g_warning("cannot write %s: %s", path, g_strerror(errno));
     close(file);
 }
 
@@ -127,12 +127,12 @@ static void report_exit(struct check_command *command, int status)
     g_autofree char *how = NULL;
     bool late = command->stage == KILLED;
     if (late) {
-        how = g_strdup_printf("did not end within %" G_GUINT64_FORMAT " ms", command->limit_ms);
+        how = g_strdup_printf("timed out after %" G_GUINT64_FORMAT " ms", command->limit_ms);
     } else if (WIFSIGNALED(status)) {
         const char *name = signal_to_name(WTERMSIG(status));
-        how = g_strdup_printf("was killed by %s", name != NULL ? name : "a signal");
+        how = g_strdup_printf("was killed by signal %s", name != NULL ? name : "(unknown)");
     } else {
-        how = g_strdup_printf("exited with %d", WEXITSTATUS(status));
+        how = g_strdup_printf("exited with code %d", WEXITSTATUS(status));
     }
     finish(command, !late && WIFEXITED(status) && WEXITSTATUS(status) == 0, how);
 }
@@ -208,39 +208,39 @@ static void set_descriptors(int output)
 
 static void enter_cgroup(const char *cgroup)
 {
-    if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) exit_with_error("its cgroup cannot be made");
+    if (mkdir(cgroup, 0755) != 0 && errno != EEXIST) exit_with_error("cannot create the cgroup");
     int directory = open(cgroup, O_RDONLY | O_DIRECTORY);
     int processes = openat(directory, "cgroup.procs", O_WRONLY);
-    if (processes < 0 || write(processes, "0", 1) != 1)
-        exit_with_error("its cgroup cannot be entered");
+    if (processes < 0 || write(processes, "0", 1) != 1) exit_with_error("cannot join the cgroup");
     close(processes);
     close(directory);
 }
 
 static _Noreturn void become_command(const struct launch_order *order, pid_t parent)
 {
-    static const char *const steps[] = {[WARDEN_STEP_USER] = "its user cannot be had",
-                                        [WARDEN_STEP_DIRECTORY] = "its directory cannot be entered",
-                                        [WARDEN_STEP_LIMITS] = "its limits cannot be set",
-                                        [WARDEN_STEP_CLONE] = "it cannot be started"};
+    static const char *const steps[] = {[WARDEN_STEP_USER] = "cannot switch to the child's user",
+                                        [WARDEN_STEP_DIRECTORY] =
+                                            "cannot enter the working directory",
+                                        [WARDEN_STEP_LIMITS] = "cannot set the resource limits",
+                                        [WARDEN_STEP_CLONE] = "cannot start the process"};
     const struct warden_start *start = &order->message;
     const char *directory = order->directory != NULL ? order->directory : "/";
     enum warden_step step;
     /* Otherwise that user could not open /dev/stderr. */
     if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
-        exit_with_error("its output cannot be had");
+        exit_with_error("cannot change the owner of the output pipe");
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL); /* exec would keep those that the agent ignores */
     if (!spawn_become(start, directory, parent, &step)) exit_with_error(steps[step]);
     spawn_exec(order->arguments, order->variables);
-    exit_with_error("it cannot be run");
+    exit_with_error("cannot execute the command");
 }
 
 /* ---------------------------------------------------------------- starting */
 
 static void on_not_run(uv_timer_t *timer)
 {
-    finish(timer->data, false, "could not be run");
+    finish(timer->data, false, "could not be started");
 }
 
 static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_poll_cb on_readable)

@@ -265,7 +265,7 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
         feed(checks, &identity, (struct supervisor_event){.kind = EVENT_READY});
         break;
     case CHECK_FAILED:
-        g_warning("check failed name=%s epoch=%" PRIu64 " incarnation=%u why=%s", identity.name,
+        g_warning("check failed name=%s epoch=%" PRIu64 " incarnation=%u reason=%s", identity.name,
                   identity.epoch, identity.incarnation, decision->reason);
         cancel_probe(subject);
         feed(checks, &identity,

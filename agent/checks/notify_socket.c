@@ -74,8 +74,8 @@ static bool receive_one(struct notify *notify)
         deliver(notify, bytes, (size_t)size);
     } else if (!notify->has_warned) {
         notify->has_warned = true;
-        g_warning("notify name=%s: what process %d says is not believed: it is not, or no more, "
-                  "one of this child's",
+        g_warning("notification ignored name=%s: process %d does not belong to this child, "
+                  "or has already exited",
                   notify->process_owner.name, (int)sender);
     }
     if (!notify->closing) drop(notify);
@@ -98,7 +98,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     struct notify *notify = poll->data;
     (void)events;
     if (status < 0) {
-        g_warning("notify name=%s: %s", notify->process_owner.name, uv_strerror(status));
+        g_warning("cannot read the notify socket name=%s error=%s", notify->process_owner.name,
+                  uv_strerror(status));
         uv_poll_stop(poll);
         return;
     }
@@ -118,7 +119,8 @@ notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_own
     int status = uv_poll_init(loop, &notify->poll, socket);
     if (status == 0) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
     if (status == 0) return notify;
-    g_warning("notify name=%s: %s", process_owner->name, uv_strerror(status));
+    g_warning("cannot watch the notify socket name=%s error=%s", process_owner->name,
+              uv_strerror(status));
     close(socket);
     g_free(notify);
     return NULL;

@@ -107,7 +107,7 @@ static void on_limit(uv_timer_t *timer)
     } else {
         close_handles(probe);
         report(probe, false, "no %s within %" G_GUINT64_FORMAT " ms",
-               probe->connected ? "answer" : "connection", probe->limit_ms);
+               probe->connected ? "response" : "connection", probe->limit_ms);
     }
 }
 
@@ -125,7 +125,7 @@ static void read_response(struct probe *probe, const char *bytes, size_t size)
     if (probe->status == 0) {
         if (!http_response_has_status(&probe->response, &probe->status)) return;
         if (probe->status == 0) {
-            fail(probe, "its answer is not HTTP");
+            fail(probe, "invalid HTTP response");
             return;
         }
         uv_timer_start(&probe->limit, on_limit, WORDS_MS, 0);
@@ -139,7 +139,8 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
     if (probe->over || size == 0) return;
     if (size < 0) {
         if (!probe->reported && probe->status != 0) report_status(probe);
-        fail(probe, size == UV_EOF ? "it hung up" : uv_strerror((int)size));
+        fail(probe,
+             size == UV_EOF ? "connection closed without a response" : uv_strerror((int)size));
         return;
     }
     probe->size += (size_t)size;
@@ -237,7 +238,7 @@ static void report_no_connection(struct probe *probe)
         return;
     }
     g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
-    report(probe, false, "%s listens there, not this child", who);
+    report(probe, false, "the port is in use by %s, not by this child", who);
 }
 
 static void attempt(struct probe *probe)

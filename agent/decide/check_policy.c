@@ -141,8 +141,8 @@ static struct check_decision fail(struct check *check, Brood__ChildStatus__Failu
 static struct check_decision fail_start(struct check *check)
 {
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
-    const char *last = check->last[0] != '\0' ? check->last : "it has not answered";
-    if (check->means == CHECK_NOTIFY) last = "no READY=1 came to its NOTIFY_SOCKET";
+    const char *last = check->last[0] != '\0' ? check->last : "no response to the readiness check";
+    if (check->means == CHECK_NOTIFY) last = "READY=1 was not received on NOTIFY_SOCKET";
     g_snprintf(decision.reason, sizeof decision.reason, "not ready within %" PRIu64 " ms: %s",
                check->timeout_ms, last);
     return decision;
@@ -153,11 +153,10 @@ static struct check_decision fail_health(struct check *check)
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
     if (check->failed > 1) {
         g_snprintf(decision.reason, sizeof decision.reason,
-                   "its health check failed %u times in a row; last: %s", check->failed,
+                   "health check failed %u times in a row; last error: %s", check->failed,
                    check->last);
     } else {
-        g_snprintf(decision.reason, sizeof decision.reason, "its health check failed: %s",
-                   check->last);
+        g_snprintf(decision.reason, sizeof decision.reason, "health check failed: %s", check->last);
     }
     return decision;
 }
@@ -166,11 +165,12 @@ static struct check_decision fail_watchdog(struct check *check, bool triggered)
 {
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
     if (triggered) {
-        g_strlcpy(decision.reason, "it asked to be started again: WATCHDOG=trigger",
+        g_strlcpy(decision.reason, "the child reported a failure with WATCHDOG=trigger",
                   sizeof decision.reason);
     } else {
         g_snprintf(decision.reason, sizeof decision.reason,
-                   "watchdog: no WATCHDOG=1 came for %" PRIu64 " ms", check->timeout_ms);
+                   "watchdog timeout: WATCHDOG=1 was not received for %" PRIu64 " ms",
+                   check->timeout_ms);
     }
     return decision;
 }
@@ -178,8 +178,7 @@ static struct check_decision fail_watchdog(struct check *check, bool triggered)
 static struct check_decision fail_stop(struct check *check)
 {
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
-    g_strlcpy(decision.reason, "it sent STOPPING=1 and did not exit in time",
-              sizeof decision.reason);
+    g_strlcpy(decision.reason, "sent STOPPING=1 but did not exit in time", sizeof decision.reason);
     return decision;
 }
 

@@ -21,15 +21,17 @@ static char *size_text(uint64_t bytes)
 static char *out_of_memory(const Brood__ChildSpec *spec, enum warden_oom oom)
 {
     if (spec->limits == NULL || spec->limits->memory_bytes == 0)
-        return g_strdup(oom == WARDEN_OOM_LIMIT
-                            ? "out of memory: its cgroup reached a limit that is not in its spec"
-                            : "out of memory: its node had none left (it has no limit of its own)");
+        return g_strdup(
+            oom == WARDEN_OOM_LIMIT
+                ? "out of memory: reached a cgroup limit that is not set in the spec"
+                : "out of memory: the node ran out of memory (the child has no memory limit)");
     g_autofree char *limit = size_text(spec->limits->memory_bytes);
     return oom == WARDEN_OOM_LIMIT
-               ? g_strdup_printf("out of memory: limit %s", limit)
-               : g_strdup_printf("out of memory: its node had none left (its own limit of %s was "
-                                 "not reached)",
-                                 limit);
+               ? g_strdup_printf("out of memory: reached the limit of %s", limit)
+               : g_strdup_printf(
+                     "out of memory: the node ran out of memory (the child's limit of %s was "
+                     "not reached)",
+                     limit);
 }
 
 /* After a signal from outside, the program's last output does not explain its end. */
@@ -40,9 +42,9 @@ static bool is_own_doing(int signal)
 
 static char *how_it_ended(const struct child_exit *exit)
 {
-    if (exit->signal == 0) return g_strdup_printf("exit code %d", exit->code);
+    if (exit->signal == 0) return g_strdup_printf("exited with code %d", exit->code);
     const char *name = signal_to_name(exit->signal);
-    return name != NULL ? g_strdup_printf("killed by %s", name)
+    return name != NULL ? g_strdup_printf("killed by signal %s", name)
                         : g_strdup_printf("killed by signal %d", exit->signal);
 }
 
@@ -60,11 +62,11 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
     *failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
     if (!exit->known) {
         *failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
-        return g_strdup("interrupted by a failure of its node's warden or agent");
+        return g_strdup("interrupted by a failure of the node's warden or agent");
     }
     if (exit->fenced) {
         *failure = BROOD__CHILD_STATUS__FAILURE__FENCED;
-        return g_strdup("the node's lease ended");
+        return g_strdup("the node's lease expired");
     }
     bool was_killed = exit->signal == SIGKILL || exit->code == CODE_OF_SIGKILL;
     if (exit->oom != WARDEN_OOM_NONE && was_killed) {
@@ -81,14 +83,14 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
     }
     if (exit->oom != WARDEN_OOM_NONE) {
         g_autofree char *why = out_of_memory(spec, exit->oom);
-        g_string_append_printf(text, " (a process of it had been killed: %s)", why);
+        g_string_append_printf(text, " (one of its processes was killed earlier: %s)", why);
     }
     if (exit->last_words == NULL || exit->last_words[0] == '\0' || !is_own_doing(exit->signal))
         return g_string_free(text, FALSE);
     g_string_append_printf(text, ": %s", exit->last_words);
     /* As env and bash show a carriage return at the end of a name. */
     if (strstr(exit->last_words, "\\r'") != NULL || strstr(exit->last_words, "\\r’") != NULL)
-        g_string_append(text, " (its lines end as on Windows)");
+        g_string_append(text, " (the script has Windows line endings)");
     return g_string_free(text, FALSE);
 }
 
@@ -98,9 +100,10 @@ char *stop_reason_of_kill(const struct child_exit *exit)
     const char *name = signal_to_name(exit->sent_signal);
     g_autofree char *number = g_strdup_printf("signal %d", exit->sent_signal);
     g_autofree char *who = exit->left > 0
-                               ? g_strdup_printf("what it had started (%s)", exit->left_names)
-                               : g_strdup("it");
-    return g_strdup_printf("%s did not end within %" G_GINT64_FORMAT " ms after %s and was killed",
+                               ? g_strdup_printf("its subprocesses (%s)", exit->left_names)
+                               : g_strdup("the process");
+    return g_strdup_printf("%s did not exit within %" G_GINT64_FORMAT
+                           " ms after %s and had to be killed",
                            who, exit->limit_ms, name != NULL ? name : number);
 }
 
@@ -108,7 +111,7 @@ char *stop_reason_of_kill(const struct child_exit *exit)
 char *stop_reason_of_background(const struct child_exit *exit)
 {
     if (exit->left == 0 || exit->code != 0) return NULL;
-    return g_strdup_printf("it put itself or others into the background (%s) and ended, which ends "
-                           "those too: it must stay in the foreground for as long as they run",
+    return g_strdup_printf("the main process exited and left background processes (%s), which were "
+                           "stopped too; the program must stay in the foreground",
                            exit->left_names);
 }

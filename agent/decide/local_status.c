@@ -75,7 +75,7 @@ static void add_child(const struct supervisor_child_view *view, void *children)
         MESSAGE_SET(&child, state, BROOD__CHILD_STATE__STOPPING);
         MESSAGE_SET(&child, epoch, view->epoch);
         MESSAGE_SET(&child, incarnation, view->incarnation);
-        child.reason = (char *)"it is no longer assigned to this node";
+        child.reason = (char *)"no longer assigned to this node";
     } else {
         message_borrow_fields(&child.base, &view->status->base);
         MESSAGE_SET(&child, state, view->status->state);

@@ -30,15 +30,13 @@ static struct start_failure from_missing(const char *command, const char *cwd)
 {
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     if (strchr(command, '/') == NULL)
-        return start_failure_of(bad, false, "command '%s' does not exist in any directory of PATH",
-                                command);
+        return start_failure_of(bad, false, "command '%s' not found in PATH", command);
     if (command[0] == '/' || command[0] == '$')
-        return start_failure_of(bad, false, "command '%s' does not exist", command);
-    return start_failure_of(
-        bad, false,
-        "command '%.200s' does not exist in the working directory '%.150s': set "
-        "cwd (--cwd), or give an absolute path",
-        command, cwd != NULL ? cwd : "/");
+        return start_failure_of(bad, false, "command '%s' not found", command);
+    return start_failure_of(bad, false,
+                            "command '%.200s' not found in the working directory '%.150s': set cwd "
+                            "(--cwd), or use an absolute path",
+                            command, cwd != NULL ? cwd : "/");
 }
 
 static struct start_failure from_exec(const char *command, const char *cwd, int error_number)
@@ -48,31 +46,33 @@ static struct start_failure from_exec(const char *command, const char *cwd, int 
     case ENOENT: return from_missing(command, cwd);
     case EACCES:
         return start_failure_of(bad, false,
-                                "command '%s' may not be executed: it is no program, or user and "
-                                "permissions do not fit",
+                                "cannot execute command '%s': permission denied (the file is not "
+                                "executable, or the user has no access to it)",
                                 command);
     case ENOTDIR:
-        return start_failure_of(bad, false, "command '%s': a part of its path is not a directory",
-                                command);
+        return start_failure_of(
+            bad, false, "cannot execute command '%s': a component of the path is not a directory",
+            command);
     case EISDIR: return start_failure_of(bad, false, "command '%s' is a directory", command);
     case ENOEXEC:
     case ELIBBAD:
         return start_failure_of(
             bad, false,
-            "command '%s' is not a program for this machine: it, or its "
-            "interpreter, is built for another processor or system, or is damaged",
+            "cannot execute command '%s': invalid executable format (the program or "
+            "its interpreter is built for another processor or system, or is damaged)",
             command);
     case E2BIG:
-        return start_failure_of(bad, false, "command '%s': arguments and environment are too long",
-                                command);
+        return start_failure_of(
+            bad, false, "cannot execute command '%s': the arguments and environment are too long",
+            command);
     default: break;
     }
     if (is_transient(error_number)) {
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                                "command '%s' could not be executed: %s", command,
+                                "cannot execute command '%s': %s", command,
                                 g_strerror(error_number));
     }
-    return start_failure_of(bad, false, "command '%s' could not be executed: %s", command,
+    return start_failure_of(bad, false, "cannot execute command '%s': %s", command,
                             g_strerror(error_number));
 }
 
@@ -85,9 +85,10 @@ struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, cons
 bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start_failure *failure)
 {
     if (!weak || spec->process == NULL || !spec->process->forking) return false;
-    *failure = start_failure_of(
-        BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
-        "process.forking needs cgroups, which this node lacks: the daemon could not be fenced");
+    *failure =
+        start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
+                         "process.forking requires cgroups, which this node lacks: without them "
+                         "the daemon cannot be fenced");
     return true;
 }
 
@@ -103,7 +104,7 @@ static struct start_failure from_limits(const Brood__Limits *limits, const char 
     if (limits != NULL && limits->has_nofile)
         g_string_append_printf(text, ", nofile %" PRIu64, limits->nofile);
     return start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
-                            "its limits (%s) cannot be set: %s",
+                            "cannot set the resource limits (%s): %s",
                             text->len > 0 ? text->str + 2 : "none", why);
 }
 
@@ -123,34 +124,34 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
         if (error_number == EACCES && runs_artifact_as_user(spec)) {
             return start_failure_of(
                 BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
-                "command '%.200s' may not be executed: it is not executable, or "
-                "user '%.64s' cannot enter the agent's data directory or one "
-                "above it",
+                "cannot execute command '%.200s': the file is not executable, or user "
+                "'%.64s' cannot enter the agent's data directory or one of its parents",
                 spec->command[0], spec->user);
         }
         return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec->cwd, error_number);
     case WARDEN_STEP_USER:
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
-                                "cannot become user '%s': %s", spec->user != NULL ? spec->user : "",
-                                why);
+                                "cannot switch to user '%s': %s",
+                                spec->user != NULL ? spec->user : "", why);
     case WARDEN_STEP_DIRECTORY:
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
-                                "working directory '%s': %s", spec->cwd != NULL ? spec->cwd : "/",
-                                why);
+                                "cannot enter the working directory '%s': %s",
+                                spec->cwd != NULL ? spec->cwd : "/", why);
     case WARDEN_STEP_LIMITS: return from_limits(spec->limits, why);
     case WARDEN_STEP_CGROUP:
-        return start_failure_of(other, true, "its control group cannot be made: %s", why);
-    case WARDEN_STEP_CLONE: return start_failure_of(other, true, "no process can be made: %s", why);
+        return start_failure_of(other, true, "cannot create the cgroup: %s", why);
+    case WARDEN_STEP_CLONE:
+        return start_failure_of(other, true, "cannot create a process: %s", why);
     case WARDEN_STEP_NOTIFY:
-        return start_failure_of(other, true, "its notify socket cannot be made: %s", why);
+        return start_failure_of(other, true, "cannot create the notify socket: %s", why);
     case WARDEN_STEP_TABLE:
         failure = start_failure_of(other, true, "this node cannot run more children");
         failure.postponed = error_number == ESHUTDOWN;
         return failure;
     case WARDEN_STEP_LEASE:
-        failure = start_failure_of(other, true, "the node's lease is over");
+        failure = start_failure_of(other, true, "the node's lease expired");
         failure.postponed = true;
         return failure;
     }
-    return start_failure_of(other, true, "it could not be started: %s", why);
+    return start_failure_of(other, true, "cannot start the process: %s", why);
 }

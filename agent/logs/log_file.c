@@ -50,7 +50,8 @@ static void share_entries(const char *directory, gid_t group)
         if (!is_directory && !is_output) continue;
         /* One damaged or immutable file must not keep the agent from starting. */
         if (!share(path, group, is_directory ? SHARED_DIRECTORY_MODE : SHARED_FILE_MODE))
-            g_warning("the log group cannot read path=%s error=%s", path, g_strerror(errno));
+            g_warning("cannot give the log group read access path=%s error=%s", path,
+                      g_strerror(errno));
         if (is_directory) share_entries(path, group);
     }
 }
@@ -65,7 +66,7 @@ bool log_file_prepare(const char *directory, gid_t group, GError **error)
 {
     struct stat status;
     if (!make_top_directory(directory, group))
-        return fail_errno(error, "make directory", directory);
+        return fail_errno(error, "create directory", directory);
     if (group != LOG_FILE_NO_GROUP) {
         share_entries(directory, group);
         return true;
@@ -73,7 +74,7 @@ bool log_file_prepare(const char *directory, gid_t group, GError **error)
     bool was_shared =
         stat(directory, &status) == 0 && (status.st_mode & 07777) == SHARED_DIRECTORY_MODE;
     return !was_shared || chmod(directory, 0700) == 0 ||
-           fail_errno(error, "withdraw the group's access to", directory);
+           fail_errno(error, "revoke the log group's access to", directory);
 }
 
 /* The directory above it may have been removed too. */

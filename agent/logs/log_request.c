@@ -67,7 +67,7 @@ bool log_request_parse(struct MHD_Connection *connection, struct log_request_que
                    {"/since", &filter->since},
                    {"/until", &filter->until},
                    {"/from_ms", &query->options.from_ms}};
-    *fault = "must be a number that is not negative";
+    *fault = "must be a non-negative integer";
     for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++) {
         *field = numbers[i].field;
         const char *text = argument(connection, *field + 1);

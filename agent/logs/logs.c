@@ -89,7 +89,8 @@ static void write_lost(struct logs *logs, struct log_queue *queue, struct log_li
 static void write_stream_lost(struct stream *stream)
 {
     if (stream->lost == 0) return;
-    write_lost(stream->logs, stream->queue, stream->line, stream->lost, "the disk took nothing");
+    write_lost(stream->logs, stream->queue, stream->line, stream->lost,
+               "writes to the disk were stalled");
     stream->lost = 0;
 }
 
@@ -139,7 +140,7 @@ static void append(struct stream *stream, enum log_room room, const char *bytes,
     if (stream->source != NULL) log_source_write(stream->source, bytes, size);
     if (room == LOG_ROOM_NEVER) {
         stream->lost += size;
-        warn_of_loss(stream->logs, stream->queue, "the disk takes nothing");
+        warn_of_loss(stream->logs, stream->queue, "writes to the disk are stalled");
     } else {
         keep(stream, bytes, size);
     }
@@ -268,7 +269,7 @@ void logs_attach(struct logs *logs, const char *name, uint64_t epoch, uint32_t i
         stream->logs = logs;
         stream->fd = output[i];
         if (ioctl(stream->fd, FIONBIO, &(int){1}) != 0 || !stream_watch(stream)) {
-            g_warning("output cannot be read name=%s", name);
+            g_warning("cannot read the child's output name=%s", name);
             close(output[i]);
             g_free(stream);
             continue;
@@ -322,7 +323,7 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_optio
     struct logs *logs = g_new0(struct logs, 1);
     logs->pipes = epoll_create1(EPOLL_CLOEXEC);
     if (logs->pipes < 0 || uv_poll_init(loop, &logs->poll, logs->pipes) != 0) {
-        fail_errno(error, "watch the output for", directory);
+        fail_errno(error, "watch the output pipes for", directory);
         if (logs->pipes >= 0) close(logs->pipes);
         g_free(logs);
         return NULL;
@@ -403,7 +404,7 @@ bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch)
 void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation,
                       uint64_t bytes)
 {
-    static const char why[] = "the agent did not read it";
+    static const char why[] = "the agent did not read the output in time";
     const struct log_line line = {.stream = LOG_BROOD, .epoch = epoch, .incarnation = incarnation};
     struct log_queue *queue = log_writer_queue(logs->writer, name);
     write_lost(logs, queue, line, bytes, why);

@@ -207,7 +207,7 @@ static void warn_once(struct connection *connection, const char *what)
 {
     if (connection->warned) return; /* once per process, or it could flood the log */
     connection->warned = true;
-    g_warning("channel name=%s epoch=%" PRIu64 ": a line is skipped: %s", connection->name,
+    g_warning("channel name=%s epoch=%" PRIu64 ": line skipped: %s", connection->name,
               connection->epoch, what);
 }
 
@@ -239,7 +239,7 @@ static enum got read_once(struct connection *connection)
     uint64_t skipped = connection->reader.skipped;
     connection->window_bytes += (size_t)size;
     channel_reader_feed(&connection->reader, buffer, (size_t)size, handle_line, connection);
-    if (connection->reader.skipped > skipped) warn_once(connection, "it is too long");
+    if (connection->reader.skipped > skipped) warn_once(connection, "the line is too long");
     return GOT_BYTES;
 }
 
@@ -413,7 +413,7 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     if (former != NULL) connection_close(former);
     struct connection *connection = g_new0(struct connection, 1);
     if (uv_poll_init(channels->loop, &connection->poll, fd) != 0) {
-        g_warning("channel name=%s: it cannot be used", name);
+        g_warning("cannot watch the channel name=%s", name);
         close(fd);
         g_free(connection);
         return;

@@ -77,17 +77,17 @@ static void begun(struct handoff_request *request, struct channel_call *call,
 
 static char *describe_outcome(const struct handoff_request *request, enum channel_outcome outcome)
 {
-    const char *does = request->delivers ? "read" : "answer";
+    const char *does = request->delivers ? "read the state" : "respond";
     switch (outcome) {
     case CHANNEL_DONE: break;
-    case CHANNEL_TIMEOUT: return g_strdup_printf("it did not %s in time", does);
+    case CHANNEL_TIMEOUT: return g_strdup_printf("the child did not %s in time", does);
     case CHANNEL_ENDED:
-        return g_strdup_printf("it ended, or closed its channel, and did not %s", does);
-    case CHANNEL_NONE: return g_strdup("its channel is not open");
-    case CHANNEL_BUSY: return g_strdup("too much waits to be read by it");
-    case CHANNEL_TOO_LARGE: return g_strdup("its state is too large");
+        return g_strdup_printf("the child exited or closed its channel before it could %s", does);
+    case CHANNEL_NONE: return g_strdup("the child's channel is not open");
+    case CHANNEL_BUSY: return g_strdup("too many messages are queued for the child");
+    case CHANNEL_TOO_LARGE: return g_strdup("the state is too large");
     }
-    return g_strdup("its answer makes no sense");
+    return g_strdup("invalid response from the child");
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -103,7 +103,7 @@ static void feed_response(struct handoff_request *request, Brood__HandoffRespons
     response.state = state;
     response.reason = reason;
     request->over = true;
-    g_message("handoff name=%s epoch=%" PRIu64 " answer=%d bytes=%zu reason=%s", request->name,
+    g_message("handoff name=%s epoch=%" PRIu64 " response=%d bytes=%zu reason=%s", request->name,
               request->epoch, (int)kind, state != NULL ? strlen(state) : 0,
               reason != NULL ? reason : "");
     request->handoffs->feed(&(struct supervisor_event){.kind = request->conflicts
@@ -133,7 +133,7 @@ static void parse_response(struct handoff_request *request, const struct channel
         feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__RESUME, state, NULL);
     } else {
         feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL,
-                      (char *)"its answer 'resume' has no state");
+                      (char *)"the child's 'resume' response has no state");
     }
 }
 
@@ -182,7 +182,7 @@ void handoffs_resolve_conflict(struct handoffs *handoffs, const struct superviso
 
 static void feed_delivered(struct handoff_request *request, const char *error_text)
 {
-    g_message("end_handoff name=%s epoch=%" PRIu64 " trouble=%s", request->name, request->epoch,
+    g_message("end_handoff name=%s epoch=%" PRIu64 " error=%s", request->name, request->epoch,
               error_text != NULL ? error_text : "");
     request->handoffs->feed(&(struct supervisor_event){.kind = EVENT_HANDOFF_DELIVERED,
                                                        .name = request->name,

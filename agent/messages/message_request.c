@@ -71,7 +71,8 @@ static void succeed(struct recipient *recipient, const struct channel_line *line
     struct message_request *request = recipient->request;
     size_t size = line != NULL ? line->body.size : 0;
     if (request->reply_bytes + size > LIMIT_REPLIES_BYTES) {
-        fail(recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
+        fail(recipient, "error", FAULT_TOO_LARGE,
+             "the total size of the replies exceeds the limit");
         return;
     }
     request->reply_bytes += size;
@@ -91,23 +92,24 @@ static void conclude(struct recipient *recipient, enum channel_outcome outcome,
     case CHANNEL_DONE: succeed(recipient, line); break;
     case CHANNEL_TIMEOUT:
         fail(recipient, "timeout", FAULT_TIMEOUT,
-             request->is_call ? "it has not answered in time" : "it does not read its channel");
+             request->is_call ? "the child did not respond in time"
+                              : "the child is not reading its channel");
         break;
     case CHANNEL_ENDED:
         fail(recipient, "error", FAULT_UNKNOWN_OUTCOME,
-             "its process ended, or closed its channel, before it was done with the message: it "
-             "may or may not have acted on it");
+             "the child exited or closed its channel before the request completed: it "
+             "may or may not have acted on the message");
         break;
     case CHANNEL_NONE:
         if (request->hooks.runs(recipient->name, recipient->epoch, request->hooks.data)) {
-            fail(recipient, "error", FAULT_CONFLICT, "it has closed its channel");
+            fail(recipient, "error", FAULT_CONFLICT, "the child has closed its channel");
         } else {
             fail(recipient, "not_running", FAULT_UNAVAILABLE,
-                 "it does not run on this node any more, or not yet");
+                 "the child is not running on this node");
         }
         break;
     case CHANNEL_BUSY:
-        fail(recipient, "error", FAULT_THROTTLED, "too many messages wait for it already");
+        fail(recipient, "error", FAULT_THROTTLED, "too many messages are queued for the child");
         break;
     case CHANNEL_TOO_LARGE:
         fail(recipient, "error", FAULT_TOO_LARGE, "the message is too large");
@@ -152,7 +154,8 @@ static bool read_recipient(struct recipient *recipient, const cJSON *item, struc
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(item, "name"));
     const cJSON *epoch = cJSON_GetObjectItemCaseSensitive(item, "epoch");
     if (name == NULL || !name_is_valid(name) || !cJSON_IsNumber(epoch) || epoch->valuedouble < 1)
-        return fault_set(fault, FAULT_INVALID, "/to", "a recipient has a name and an epoch");
+        return fault_set(fault, FAULT_INVALID, "/to",
+                         "each recipient requires a valid 'name' and 'epoch'");
     recipient->name = g_strdup(name);
     recipient->epoch = (uint64_t)epoch->valuedouble;
     return true;
@@ -166,10 +169,11 @@ static bool read_head(struct message_request *request, const cJSON *tree, struct
     request->is_call = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(tree, "call"));
     if (!cJSON_IsNumber(timeout) || timeout->valuedouble < 0 ||
         timeout->valuedouble > LIMIT_CALL_MS)
-        return fault_set(fault, FAULT_INVALID, "/timeout_ms", "must be 0 to %d", LIMIT_CALL_MS);
+        return fault_set(fault, FAULT_INVALID, "/timeout_ms", "must be between 0 and %d",
+                         LIMIT_CALL_MS);
     request->timeout_ms = (uint64_t)timeout->valuedouble;
     if (!cJSON_IsArray(to) || count == 0 || count > LIMIT_CALL_MEMBERS)
-        return fault_set(fault, FAULT_INVALID, "/to", "must be 1 to %d recipients",
+        return fault_set(fault, FAULT_INVALID, "/to", "must list between 1 and %d recipients",
                          LIMIT_CALL_MEMBERS);
     request->recipients = g_new0(struct recipient, (size_t)count);
     for (const cJSON *item = to->child; item != NULL; item = item->next) {
@@ -194,7 +198,7 @@ bool message_request_begin(struct message_request *request, struct fault *fault)
     cJSON_Delete(tree);
     if (!good) return false;
     if (!json_text_member(whole, "body", &body))
-        return fault_set(fault, FAULT_INVALID, "/body", "the message is missing");
+        return fault_set(fault, FAULT_INVALID, "/body", "'body' is required");
     size_t size = 0;
     g_autofree char *line = json_text_compact(body.text, body.size, &size);
     request->begun_ms = clock_boot_ms();

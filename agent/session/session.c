@@ -63,7 +63,8 @@ static void log_failure(struct session *session, const char *what, const char *s
 {
     if (foreign) {
         g_free(session->wrong_cluster);
-        session->wrong_cluster = g_strdup_printf("refused by %s with %s", server, why);
+        session->wrong_cluster =
+            g_strdup_printf("request refused by %s with status %s", server, why);
         session->hooks.wrong_cluster(session->hooks.data);
         return;
     }
@@ -71,7 +72,7 @@ static void log_failure(struct session *session, const char *what, const char *s
     if (session->failure_logged_ms != 0 && now_ms - session->failure_logged_ms <= LOG_AGAIN_MS)
         return;
     session->failure_logged_ms = now_ms;
-    g_warning("%s failed server=%s why=%s", what, server, why);
+    g_warning("%s failed server=%s error=%s", what, server, why);
 }
 
 /* Logs the failure and switches to the next server. Returns how long to wait, in ms. */
@@ -111,7 +112,7 @@ static void session_finish_leave(struct session *session)
 static void session_lost(struct session *session, const char *why)
 {
     if (session->id == 0) return;
-    g_message("the session is over node=%s why=%s", session->node, why);
+    g_message("session ended node=%s reason=%s", session->node, why);
     session->id = 0;
     renewer_stop(session->renewer);
     request_slot_cancel(&session->polling);
@@ -166,7 +167,7 @@ static void poll_after_stale_response(struct session *session, uint64_t index)
         request_slot_schedule(&session->polling, 0);
         return;
     }
-    g_message("an old answer is not taken index=%" PRIu64 " known=%" PRIu64, index,
+    g_message("stale assignments ignored index=%" PRIu64 " known=%" PRIu64, index,
               session->min_index);
     endpoints_failed(session->poll_servers);
     request_slot_schedule(&session->polling, POLL_PAUSE_MS);
@@ -180,7 +181,7 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     if (assignments == NULL) {
         request_slot_schedule(slot, fail_over(slot, "fetching assignments", response));
     } else if (assignments->session > session->id) {
-        session_lost(session, "another registration has taken its place");
+        session_lost(session, "replaced by another registration");
     } else if (is_quiet(session, assignments)) {
         endpoints_succeeded(slot->endpoints);
         /* Do not spin on a server that responds at once. */
@@ -240,7 +241,7 @@ static void session_poll_is_late(void *data)
     struct session *session = data;
     const struct client_call *call = session->polling.call;
     if (call == NULL || client_call_status(call) != 0) return;
-    g_message("asking another server for assignments: the last one does not answer");
+    g_message("requesting assignments from another server: the previous server did not respond");
     poll_next_server(session);
 }
 
@@ -256,7 +257,7 @@ static void session_note_newest(struct session *session, uint64_t index)
         session->behind = index;
         return;
     }
-    g_message("asking another server for assignments known=%" PRIu64 " newest=%" PRIu64,
+    g_message("requesting assignments from another server known=%" PRIu64 " newest=%" PRIu64,
               session->index, index);
     if (index > session->min_index) session->min_index = index;
     poll_next_server(session);
@@ -312,7 +313,7 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
         else session_lost(session, "a report was refused");
         return;
     }
-    uint64_t wait_ms = fail_over(slot, "a report", response);
+    uint64_t wait_ms = fail_over(slot, "status report", response);
     session->report_failed = true;
     bool refused = response->status != 0 && response->status < 500;
     request_slot_schedule(slot, refused ? REFUSED_RETRY_MS : wait_ms);
@@ -480,7 +481,7 @@ static void log_conflict(struct session *session, const struct call_response *re
         return;
     g_autofree char *why = request_slot_describe_error(response);
     session->conflict_logged_ms = now_ms;
-    g_warning("the name is refused node=%s why=%s", session->node, why);
+    g_warning("registration refused node=%s error=%s", session->node, why);
 }
 
 /* Witnesses stop vouching as soon as a leader is back, so a node that must register first has to
@@ -558,7 +559,7 @@ static void leave_limit_passed(void *data)
                   session->node);
         session_finish_announcement(session);
     } else {
-        g_warning("the leave could not be reported node=%s", session->node);
+        g_warning("cannot report to the servers that the node has left node=%s", session->node);
         session_finish_leave(session);
     }
 }
@@ -591,7 +592,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     session->servers = endpoints_new(servers);
     session->poll_servers = endpoints_new(servers);
     if (session->servers == NULL) {
-        error_set(error, ERROR_INVALID, "'%s' is not a list of servers (host:port,host:port)",
+        error_set(error, ERROR_INVALID, "invalid server list '%s': expected host:port,host:port",
                   servers);
         goto fail;
     }

@@ -56,7 +56,7 @@ static bool make_keys(struct witness_socket *self, const Brood__LeaseNote *note,
     uint8_t *secret = self->keys.secret;
     if ((note == NULL || !witness_key_decode(note->witness_secret, secret)) &&
         getrandom(secret, WITNESS_KEY_BYTES, 0) != WITNESS_KEY_BYTES)
-        return error_set(error, ERROR_FAILED, "generate a key: %s", g_strerror(errno));
+        return error_set(error, ERROR_FAILED, "cannot generate a key: %s", g_strerror(errno));
     witness_keys_complete(&self->keys);
     self->secret = g_base64_encode(secret, WITNESS_KEY_BYTES);
     self->identity->key = g_base64_encode(self->keys.public, WITNESS_KEY_BYTES);
@@ -69,7 +69,8 @@ static bool bind_socket(struct witness_socket *self, struct endpoint *endpoint, 
     struct sockaddr *address = (struct sockaddr *)&endpoint->address;
     self->family = address->sa_family;
     self->fd = socket(self->family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (self->fd < 0) return error_set(error, ERROR_FAILED, "UDP socket: %s", g_strerror(errno));
+    if (self->fd < 0)
+        return error_set(error, ERROR_FAILED, "cannot create a UDP socket: %s", g_strerror(errno));
     setsockopt(self->fd, SOL_SOCKET, SO_RCVBUF, &(int){RECEIVE_BYTES}, sizeof(int));
     bool bound = bind(self->fd, address, endpoint->size) == 0;
     if (!bound && errno == EADDRINUSE) {
@@ -79,7 +80,7 @@ static bool bind_socket(struct witness_socket *self, struct endpoint *endpoint, 
         bound = bind(self->fd, address, endpoint->size) == 0;
     }
     if (!bound || getsockname(self->fd, address, &endpoint->size) != 0)
-        return error_set(error, ERROR_FAILED, "bind a UDP socket: %s", g_strerror(errno));
+        return error_set(error, ERROR_FAILED, "cannot bind a UDP socket: %s", g_strerror(errno));
     self->port = ntohs(*port_of(endpoint));
     return true;
 }
@@ -119,10 +120,10 @@ static bool listen_on(struct witness_socket *self, const char *listen, const cha
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     struct endpoint endpoint;
     if (!address_split(listen, host, port))
-        return error_set(error, ERROR_INVALID, "'%s' is not host:port", listen);
+        return error_set(error, ERROR_INVALID, "invalid address '%s': expected host:port", listen);
     int code = resolve(host, port, AF_UNSPEC, AI_PASSIVE, &endpoint);
     if (code != 0)
-        return error_set(error, ERROR_FAILED, "resolve '%s': %s", host, gai_strerror(code));
+        return error_set(error, ERROR_FAILED, "cannot resolve '%s': %s", host, gai_strerror(code));
     if (note != NULL && note->has_witness_port)
         *port_of(&endpoint) = htons((uint16_t)note->witness_port);
     if (!bind_socket(self, &endpoint, error)) return false;

@@ -28,7 +28,7 @@ static bool refuse(struct start_failure *failure, const char *what, const char *
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_USER;
     *failure = result == 0 || is_absent(result)
                    ? start_failure_of(bad, false, "%s '%s' does not exist", what, name)
-                   : start_failure_of(bad, true, "%s '%s' cannot be looked up: %s", what, name,
+                   : start_failure_of(bad, true, "cannot look up %s '%s': %s", what, name,
                                       g_strerror(result));
     return false;
 }

@@ -120,7 +120,7 @@ static void remove_file(struct cleanups *cleanups, const char *name)
 {
     g_autoptr(GError) error = NULL;
     if (!store_forget_cleanup(cleanups->store, name, &error))
-        g_warning("clean-up name=%s: %s", name, error->message);
+        g_warning("cannot remove the clean-up record name=%s error=%s", name, error->message);
 }
 
 /* ---------------------------------------------------------------- running one */
@@ -129,10 +129,10 @@ static void remove_file(struct cleanups *cleanups, const char *name)
 static void finish(struct cleanups *cleanups, struct cleanup *cleanup, const char *why)
 {
     const struct warden_identity *start = &cleanup->start;
-    g_autofree char *text = why != NULL ? g_strconcat("its clean-up failed: ", why, NULL) : NULL;
+    g_autofree char *text = why != NULL ? g_strconcat("clean-up failed: ", why, NULL) : NULL;
     if (why == NULL) g_message("cleaned up name=%s epoch=%" PRIu64, start->name, start->epoch);
     else
-        g_warning("clean-up failed name=%s epoch=%" PRIu64 " why=%s", start->name, start->epoch,
+        g_warning("clean-up failed name=%s epoch=%" PRIu64 " error=%s", start->name, start->epoch,
                   why);
     if (store_has_cleanup(cleanups->store, start->name)) remove_file(cleanups, start->name);
     g_hash_table_remove(cleanups->active, cleanup);
@@ -149,7 +149,7 @@ static void retry_or_give_up(struct cleanups *cleanups, struct cleanup *cleanup,
         finish(cleanups, cleanup, why);
         return;
     }
-    g_warning("clean-up is repeated name=%s why=%s", cleanup->start.name, why);
+    g_warning("retrying the clean-up name=%s error=%s", cleanup->start.name, why);
     activate(cleanups, cleanup, CLEANUP_WAITING, clock_boot_ms() + RETRY_MS);
 }
 
@@ -158,7 +158,7 @@ static void attempt(struct cleanups *cleanups, struct cleanup *cleanup)
     const struct warden_identity *start = &cleanup->start;
     const Brood__SecretEntry *missing = secrets_find_missing(cleanup->owed->order->spec);
     if (missing != NULL) {
-        g_autofree char *why = g_strdup_printf("its secret '%.64s' cannot be opened", missing->key);
+        g_autofree char *why = g_strdup_printf("cannot decrypt secret '%.64s'", missing->key);
         finish(cleanups, cleanup, why);
         return;
     }
@@ -181,7 +181,7 @@ static void kill_late(struct cleanups *cleanups, struct cleanup *cleanup)
     struct warden_identity process = process_of(cleanup);
     activate(cleanups, cleanup, CLEANUP_KILLED, NEVER);
     if (!warden_link_stop(cleanups->link, &process, 0, 0, &error))
-        g_warning("stop the clean-up name=%s: %s", process.name, error->message);
+        g_warning("cannot stop the clean-up name=%s error=%s", process.name, error->message);
 }
 
 static void on_timer(void *data)
@@ -225,7 +225,7 @@ void cleanups_on_not_started(struct cleanups *cleanups, const struct warden_not_
 {
     struct cleanup *cleanup = find_process(cleanups, &message->identity);
     g_autofree char *why =
-        g_strconcat("its runner cannot be started: ", g_strerror(message->error), NULL);
+        g_strconcat("cannot start the runner: ", g_strerror(message->error), NULL);
     if (cleanup != NULL) retry_or_give_up(cleanups, cleanup, why);
 }
 
@@ -247,7 +247,7 @@ void cleanups_on_empty(struct cleanups *cleanups, const struct warden_exited *me
     if (why == NULL || !store_has_cleanup(cleanups->store, start->name))
         finish(cleanups, cleanup, why);
     else if (cleanup->state == CLEANUP_RUNNING) retry_or_give_up(cleanups, cleanup, why);
-    else finish(cleanups, cleanup, "it did not end in time");
+    else finish(cleanups, cleanup, "timed out");
 }
 
 void cleanups_on_unkillable(struct cleanups *cleanups, const struct warden_identity *process)

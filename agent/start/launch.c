@@ -94,7 +94,7 @@ void launch_free_ports(Brood__PortEntry **ports, size_t count)
 static char *describe_taken(struct launch *launch, const char *label, unsigned number)
 {
     g_autofree char *owner = port_owners_describe(launch->owners, number);
-    return g_strdup_printf("port %u ('%s') is taken by %s", number, label, owner);
+    return g_strdup_printf("port %u ('%s') is in use by %s", number, label, owner);
 }
 
 char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status)
@@ -213,8 +213,8 @@ static void give_empty_directory(const char *path, const struct warden_start *st
 
 static bool fail_directory(const char *path, struct start_failure *failure)
 {
-    *failure =
-        start_failure_of(BAD_DIRECTORY, true, "data directory '%s': %s", path, g_strerror(errno));
+    *failure = start_failure_of(BAD_DIRECTORY, true, "cannot prepare the data directory '%s': %s",
+                                path, g_strerror(errno));
     return false;
 }
 
@@ -238,11 +238,12 @@ static bool data_directory_claim(const char *path, const struct warden_start *st
     struct stat status;
     bool foreign = (gives || was_given) && stat(path, &status) == 0 && status.st_uid != user;
     if (foreign && rmdir(path) != 0) {
-        *failure = start_failure_of(BAD_DIRECTORY, true,
-                                    "data directory '%s' has files of another user (uid %u): "
-                                    "if they are this child's, 'chown -R' it to uid %u; "
-                                    "otherwise move it away",
-                                    path, status.st_uid, user);
+        *failure = start_failure_of(
+            BAD_DIRECTORY, true,
+            "data directory '%s' contains files of another user (uid %u): if they "
+            "belong to this child, run 'chown -R %u' on the directory; otherwise move "
+            "the directory away",
+            path, status.st_uid, user);
         return false;
     }
     if (gives == was_given) return true;
@@ -274,7 +275,7 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
         return fail_directory(path, failure);
     if (there) return true;
-    *failure = start_failure_of(BAD_DIRECTORY, true, "data directory '%s' cannot be made", path);
+    *failure = start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s'", path);
     return false;
 }
 
@@ -345,12 +346,12 @@ static bool check_secrets(const Brood__ChildSpec *spec, struct start_failure *fa
     if (missing == NULL) return true;
     const char *key = missing->value->sealed_with;
     if (key == NULL) {
-        *failure =
-            start_failure_of(class, true, "this node lacks its secret '%.64s'", missing->key);
+        *failure = start_failure_of(class, true, "secret '%.64s' is not available on this node",
+                                    missing->key);
     } else {
         *failure = start_failure_of(class, true,
-                                    "its secret '%.64s' cannot be opened: put the key %s back "
-                                    "into --secrets-key-file, or set the secret again",
+                                    "cannot decrypt secret '%.64s': put the key %s back into "
+                                    "--secrets-key-file, or set the secret again",
                                     missing->key, key);
     }
     return false;
@@ -423,12 +424,12 @@ char *launch_find_refused_limit(const Brood__Limits *limits)
     if (g_file_get_contents("/proc/sys/fs/nr_open", &text, NULL, NULL)) {
         uint64_t most = g_ascii_strtoull(text, NULL, 10);
         if (limits->nofile > most)
-            return g_strdup_printf("limits.nofile is %" PRIu64 ", and this node allows %" PRIu64
-                                   " at most (fs.nr_open)",
+            return g_strdup_printf("limits.nofile is %" PRIu64
+                                   ", which exceeds this node's limit of %" PRIu64 " (fs.nr_open)",
                                    limits->nofile, most);
     }
     if (getrlimit(RLIMIT_NOFILE, &own) != 0 || limits->nofile <= own.rlim_max) return NULL;
-    return g_strdup_printf("limits.nofile is %" PRIu64 ", and this node's agent may give %" PRIu64
-                           " at most (its own hard limit: ulimit -Hn)",
+    return g_strdup_printf("limits.nofile is %" PRIu64
+                           ", which exceeds the agent's own hard limit of %" PRIu64 " (ulimit -Hn)",
                            limits->nofile, (uint64_t)own.rlim_max);
 }

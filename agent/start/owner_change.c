@@ -18,7 +18,7 @@ static void run(void *data)
     if (g_atomic_int_get(&change->cancelled)) return;
     int directory = open(change->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0 || !ownership_change(directory, &change->wanted))
-        g_warning("not all files in '%s' could be given to uid %u: %s", change->path,
+        g_warning("cannot change the owner of all files in '%s' to uid %u: %s", change->path,
                   change->wanted.uid, g_strerror(errno));
     if (directory >= 0) close(directory);
 }

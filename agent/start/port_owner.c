@@ -185,7 +185,7 @@ bool port_owners_know(struct port_owners *owners, unsigned number)
 char *port_owners_describe_socket(struct port_owners *owners, unsigned long inode)
 {
     unsigned pid = pid_of(owners, GSIZE_TO_POINTER(inode));
-    return pid != 0 ? describe(pid) : g_strdup("a process that cannot be seen from here");
+    return pid != 0 ? describe(pid) : g_strdup("a process that the agent cannot see");
 }
 
 char *port_owners_describe(struct port_owners *owners, unsigned number)

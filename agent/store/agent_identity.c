@@ -128,7 +128,7 @@ static bool read_cluster(struct identity *identity, const char *directory, GErro
     if (access(path, F_OK) != 0 && errno == ENOENT) return true;
     if ((identity->cluster_id = small_file_read(path, error)) == NULL) return false;
     return name_is_valid(identity->cluster_id) ||
-           error_set(error, ERROR_INVALID, "'%s' does not hold a cluster's id", path);
+           error_set(error, ERROR_INVALID, "'%s' does not contain a valid cluster id", path);
 }
 
 bool identity_save_cluster(const char *directory, const char *cluster_id, GError **error)

@@ -100,7 +100,8 @@ static bool read_place(struct record_file *file, const char *name, const struct 
     if (size < 0) return fail_errno(error, "read", file->path);
     size_t parsed = parse(text, (size_t)size, record);
     if (parsed > 0 && parsed == place->size && strcmp(record->name, name) == 0) return true;
-    return error_set(error, ERROR_FAILED, "read '%s': others have changed it", file->path);
+    return error_set(error, ERROR_FAILED,
+                     "cannot read '%s': the file was modified by another program", file->path);
 }
 
 /* The newest records, sorted by name, as they are in the file: `file->live` bytes. NULL on error.
@@ -167,7 +168,7 @@ static bool write_at(struct record_file *file, size_t at, const void *bytes, siz
     fail_errno(error, "write", file->path);
     /* If this fails too, the next record overwrites the torn one. */
     if (written > 0 && ftruncate(file->fd, (off_t)file->size) != 0)
-        g_prefix_error(error, "and cannot be cut either: ");
+        g_prefix_error(error, "cannot truncate the file after a partial write: ");
     return false;
 }
 
@@ -176,7 +177,7 @@ bool record_file_append(struct record_file *file, const char *name, const uint8_
 {
     if (size == 0 || size > RECORD_BYTES_MAX || strlen(name) >= NAME_SIZE_MAX) {
         errno = EINVAL; /* parse would stop at it, and lose all that follows */
-        return fail_errno(error, "write a record of that size to", file->path);
+        return fail_errno(error, "write a record of invalid size to", file->path);
     }
     struct header header = {
         .magic = MAGIC, .name_size = (uint32_t)strlen(name) + 1, .size = (uint32_t)size};
@@ -214,7 +215,7 @@ static bool load(struct record_file *file, GError **error)
     if (!g_file_get_contents(file->path, &text, &size, error)) return false;
     scan(file, (const uint8_t *)text, size);
     return file->size == size || ftruncate(file->fd, (off_t)file->size) == 0 ||
-           fail_errno(error, "cut", file->path);
+           fail_errno(error, "truncate", file->path);
 }
 
 struct record_file *record_file_open(const char *path, GError **error)

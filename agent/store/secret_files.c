@@ -71,7 +71,7 @@ static bool write_file(struct secret_files *files, Brood__ChildSpec *spec, uint6
     g_autofree uint8_t *bytes = message_pack(&content.base, &size);
     g_autofree char *path = path_of(files, spec->name);
     if (mkdir(files->directory, 0700) != 0 && errno != EEXIST)
-        return fail_errno(error, "make directory", files->directory);
+        return fail_errno(error, "create directory", files->directory);
     if (!small_file_replace(path, bytes, size, error)) return false;
     g_hash_table_insert(files->epochs, g_strdup(spec->name), g_memdup2(&epoch, sizeof epoch));
     return true;

@@ -88,7 +88,7 @@ static bool open_identity(struct store *store, GError **error)
 struct store *store_open(const char *directory, const struct secret_keys *keys, GError **error)
 {
     if (g_mkdir_with_parents(directory, 0711) != 0) {
-        fail_errno(error, "make directory", directory);
+        fail_errno(error, "create directory", directory);
         return NULL;
     }
     struct store *store = g_new0(struct store, 1);
@@ -147,7 +147,8 @@ static bool check_claim(const struct store *store, GError **error)
     if (store->pid_file == NULL || getppid() == store->warden) return true;
     g_autofree char *text = small_file_read(store->pid_file, NULL);
     if (text != NULL && g_ascii_strtoll(text, NULL, 10) == getpid()) return true;
-    return error_set(error, ERROR_FAILED, "write to '%s': another agent has taken over",
+    return error_set(error, ERROR_FAILED,
+                     "cannot write to '%s': another agent is using the directory",
                      store->directory);
 }
 
@@ -204,7 +205,7 @@ static void write_cleanup(const struct write *write, GError **error)
 {
     g_autofree char *directory = g_path_get_dirname(write->name);
     if (mkdir(directory, 0700) != 0 && errno != EEXIST)
-        fail_errno(error, "make directory", directory);
+        fail_errno(error, "create directory", directory);
     else small_file_replace(write->name, write->bytes, write->size, error);
 }
 
@@ -251,7 +252,8 @@ static bool submit(struct store *store, struct write write, GError **error)
             return false;
         }
     }
-    return error_set(error, ERROR_AGAIN, "write to '%s': it stands still", store->directory);
+    return error_set(error, ERROR_AGAIN, "cannot write to '%s': timed out waiting for the disk",
+                     store->directory);
 }
 
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
@@ -346,7 +348,8 @@ void store_each_cleanup(struct store *store,
         gsize size;
         if (!g_file_get_contents(path, &bytes, &size, &error)) {
             /* Its runner may have just removed it. */
-            if (error->code != G_FILE_ERROR_NOENT) g_warning("clean-up: %s", error->message);
+            if (error->code != G_FILE_ERROR_NOENT)
+                g_warning("cannot read a clean-up record: %s", error->message);
             continue;
         }
         message_autofree Brood__OwedCleanup *owed =
@@ -355,7 +358,7 @@ void store_each_cleanup(struct store *store,
             secret_keys_open(store->keys, owed->order->spec);
             found(owed, data);
         } else {
-            g_warning("an incomplete record of a clean-up is removed path=%s", path);
+            g_warning("removing an incomplete clean-up record path=%s", path);
             unlink(path);
         }
     }
@@ -389,11 +392,10 @@ bool store_check_keys(const char *directory, const struct secret_keys *keys, GEr
     g_autofree char *name = secret_files_find_unreadable(directory, keys);
     if (name == NULL) name = find_unreadable_cleanup(directory, keys);
     return name == NULL ||
-           error_set(
-               error, ERROR_FAILED,
-               "--secrets-key-file has no key that opens the stored secrets of '%s': keep the "
-               "previous key as a further line of the file",
-               name);
+           error_set(error, ERROR_FAILED,
+                     "--secrets-key-file has no key that decrypts the stored secrets of '%s': "
+                     "keep the previous key on an additional line of the file",
+                     name);
 }
 
 struct reader {

@@ -134,8 +134,8 @@ static char *last_end(const struct child_record *child)
         return g_strdup(child->reported_reason);
     }
     if (!child->has_exit) return g_strdup(child->reported_reason);
-    return child->exit_signal != NULL ? g_strdup_printf("killed by %s", child->exit_signal)
-                                      : g_strdup_printf("exit code %d", child->exit_code);
+    return child->exit_signal != NULL ? g_strdup_printf("killed by signal %s", child->exit_signal)
+                                      : g_strdup_printf("exited with code %d", child->exit_code);
 }
 
 char *child_out_of_retries(const struct child_record *child)

@@ -100,8 +100,9 @@ static char *failure_of(const struct state *state, const struct child_record *ch
         child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
         return g_strdup(child->reason);
     if (child->exit_oom) return g_strdup("out of memory");
-    if (child->exit_signal != NULL) return g_strconcat("killed by ", child->exit_signal, NULL);
-    return g_strdup_printf("exit code %d", child->exit_code);
+    if (child->exit_signal != NULL)
+        return g_strconcat("killed by signal ", child->exit_signal, NULL);
+    return g_strdup_printf("exited with code %d", child->exit_code);
 }
 
 /* A rollback cannot put the files back, but the process still has what it had read before. */

@@ -274,7 +274,7 @@ START_TEST(one_child_too_often_fails_and_its_siblings_go_on)
     ck_assert_str_eq(
         rig_get(rig, "x")->reason,
         "it ended more often than its supervisor's max_restarts allow (3 within 10 s); "
-        "last: exit code 2; 'brood restart x' tries again");
+        "last: exited with code 2; 'brood restart x' tries again");
     ck_assert_str_eq(rig_state(rig, "y"), "running");
     ck_assert_uint_gt(child_fencing_token(rig_get(rig, "y")), fence);
     rig_wait(rig, 600000);
@@ -313,7 +313,7 @@ START_TEST(a_max_restarts_of_0_allows_none)
     put("x", "{}");
     rig_end(rig, "x", -1, SIGSEGV);
     ck_assert_str_eq(rig_state(rig, "x"), "failed");
-    ck_assert_ptr_nonnull(strstr(rig_get(rig, "x")->reason, "killed by SIGSEGV"));
+    ck_assert_ptr_nonnull(strstr(rig_get(rig, "x")->reason, "killed by signal SIGSEGV"));
 }
 END_TEST
 
@@ -332,7 +332,7 @@ static void try_stop_all(const char *strategy, const char *stops)
     g_string_truncate(rig->log, 0);
     rig_end(rig, "c", 1, 0);
     static const char why[] = "children of 'shop' ended more often than its max_restarts allow (2 "
-                              "within 60 s); last 'c': exit code 1";
+                              "within 60 s); last 'c': exited with code 1";
     if (stops != NULL) rig_expect(rig, stops);
     for (const char *const *name = (const char *const[]){"a", "b", "c", NULL}; *name != NULL;
          name++) {

@@ -370,7 +370,7 @@ void warden_link_close(struct warden_link *link)
 static bool send_message(struct warden_link *link, const void *message, size_t size, GError **error)
 {
     struct agent_node *node = node_of_link(link);
-    if (!node->warden.alive) return error_set(error, ERROR_DISCONNECTED, "the warden is gone");
+    if (!node->warden.alive) return error_set(error, ERROR_DISCONNECTED, "the warden has exited");
     kernel_send_to_warden(node->kernel, message, size);
     return true;
 }

@@ -11,7 +11,7 @@ static bool read_value(struct json_text whole, const char *key, struct json_text
     *value = (struct json_text){NULL, 0};
     if (!json_text_member(whole, key, value)) return true;
     if (value->size <= LIMIT_MESSAGE_BYTES) return true;
-    return fault_set(fault, FAULT_TOO_LARGE, "", "its %s has more than %u bytes", key,
+    return fault_set(fault, FAULT_TOO_LARGE, "", "'%s' exceeds the limit of %u bytes", key,
                      LIMIT_MESSAGE_BYTES);
 }
 
@@ -28,7 +28,9 @@ bool channel_line_parse(const char *text, size_t size, struct channel_line *line
     if (cJSON_IsNumber(id) && id->valuedouble >= 1 && id->valuedouble < ID_MAX)
         line->id = (uint64_t)id->valuedouble;
     cJSON_Delete(tree);
-    if (!good) return fault_set(fault, FAULT_INVALID, "/type", "it is no object with a type");
+    if (!good)
+        return fault_set(fault, FAULT_INVALID, "/type",
+                         "expected a JSON object with a 'type' field");
     struct json_text whole = {text, size};
     return read_value(whole, "body", &line->body, fault) &&
            read_value(whole, "state", &line->state, fault);

@@ -26,5 +26,6 @@ void end_mark_apply(Brood__ChildStatus *status, uint32_t mark)
     status->pid = 0;
     status->restart_at = 0;
     g_free(status->reason);
-    status->reason = g_strdup("it ended while there was no room on its node's disk to say how");
+    status->reason =
+        g_strdup("exited while the node's disk was full, so the details were not recorded");
 }

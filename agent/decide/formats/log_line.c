@@ -38,7 +38,7 @@ void log_line_write(GString *text, struct log_line line, const char *bytes, size
 
 char *log_line_describe_loss(uint64_t bytes, const char *why)
 {
-    return g_strdup_printf("brood: about %" PRIu64 " bytes of output are lost here: %s\n", bytes,
+    return g_strdup_printf("brood: about %" PRIu64 " bytes of output were lost here: %s\n", bytes,
                            why);
 }
 

@@ -86,7 +86,7 @@ static void reach_time_limit(struct supervisor *supervisor, struct child *child)
         supervisor_set_deadline(supervisor, child, NO_DEADLINE);
         return;
     }
-    g_autofree char *why = g_strdup_printf("its time limit of %" G_GINT64_FORMAT " ms has passed",
+    g_autofree char *why = g_strdup_printf("exceeded the time limit of %" G_GINT64_FORMAT " ms",
                                            child->assignment->spec->time_limit_ms);
     child_note_failing(child, BROOD__CHILD_STATUS__FAILURE__TIME_LIMIT, why);
     supervisor_enter(supervisor, child, LIFE_UNHEALTHY);

@@ -23,11 +23,12 @@ static void begin_epoch(struct supervisor *supervisor, struct child *child,
     } else if (ended_epoch != NULL && !resumed && assignment->epoch <= ended_epoch->epoch) {
         child_set_why(child,
                       "epoch %" G_GUINT64_FORMAT
-                      " is over on this node, which has seen %" G_GUINT64_FORMAT,
+                      " has already ended on this node, whose latest epoch is %" G_GUINT64_FORMAT,
                       assignment->epoch, ended_epoch->epoch);
         supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else if (incarnation > 0 && assignment_is_temporary(assignment)) {
-        child_set_why(child, "its record was lost, and a job is not started twice");
+        child_set_why(child,
+                      "the node lost its record of this job, and a job is never started twice");
         supervisor_enter(supervisor, child, LIFE_REFUSED);
     } else {
         supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
@@ -86,11 +87,11 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
 {
     const Brood__ChildSpec *spec = assignment->spec;
     if (spec == NULL || spec->name == NULL || !name_is_valid(spec->name))
-        return supervisor_refuse(error, ERROR_INVALID, "?", "an assignment without a name");
+        return supervisor_refuse(error, ERROR_INVALID, "?", "the assignment has no valid name");
     if (assignment->epoch == 0)
-        return supervisor_refuse(error, ERROR_INVALID, spec->name, "an assignment without epoch");
+        return supervisor_refuse(error, ERROR_INVALID, spec->name, "the assignment has no epoch");
     if (spec->n_command == 0 && assignment->want == BROOD__ASSIGNMENT__WANT__UP)
-        return supervisor_refuse(error, ERROR_INVALID, spec->name, "a spec without command");
+        return supervisor_refuse(error, ERROR_INVALID, spec->name, "the spec has no command");
     return true;
 }
 
@@ -108,7 +109,9 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
 {
     if (!check_assignment(assignment, error)) return false;
     const char *name = assignment->spec->name;
-    if (!supervisor->listed) return supervisor_stale(error, name, "not a time for new assignments");
+    if (!supervisor->listed)
+        return supervisor_stale(error, name,
+                                "assignment received before the warden listed its processes");
     /* One that was made just before the leave is reported as ended, so that it moves at once. */
     Brood__Assignment overridden = *assignment;
     if (supervisor->stops_all) {
@@ -127,14 +130,13 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     }
     const Brood__Assignment *known = child->next != NULL ? child->next : child->assignment;
     uint64_t epoch = known != NULL ? known->epoch : child->live_epoch;
-    if (assignment->epoch < epoch)
-        return supervisor_stale(error, name, "an epoch lower than one seen");
+    if (assignment->epoch < epoch) return supervisor_stale(error, name, "stale epoch");
     if (assignment->epoch > epoch) {
         replace_epoch(supervisor, child, assignment);
         return true;
     }
     if (known != NULL && assignment->index < known->index)
-        return supervisor_stale(error, name, "an index lower than one seen");
+        return supervisor_stale(error, name, "stale index");
     if (known != NULL && assignment->index == known->index && assignment->want == known->want &&
         secrets_find_missing(known->spec) == NULL)
         return true;
@@ -147,13 +149,13 @@ bool supervisor_step_disown(struct supervisor *supervisor, const struct supervis
                             GError **error)
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
-    if (child == NULL) return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not known");
+    if (child == NULL) return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not found");
     if (child->next != NULL && event->epoch == child->next->epoch) {
         g_clear_pointer(&child->next, message_free);
         return true;
     }
     if (event->epoch != child->live_epoch)
-        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "another epoch is known");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "epoch mismatch");
     child->unwanted = true;
     supervisor_enter(supervisor, child, LIFE_DISOWNED);
     return true;
@@ -169,7 +171,8 @@ bool supervisor_step_acknowledged(struct supervisor *supervisor,
         return true;
     }
     if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
-        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "has not ended");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name,
+                                 "acknowledgement for an epoch that has not ended");
     supervisor_enter(supervisor, child, LIFE_ACKNOWLEDGED);
     return true;
 }

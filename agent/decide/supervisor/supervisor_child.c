@@ -170,7 +170,7 @@ static void reset_runner(struct child *child)
 {
     bool was_requested = child->reload_requested == child->assignment->reload_index;
     if (child_awaits_reload(child))
-        child_note_reload(child, was_requested ? "it ended during the reload" : NULL);
+        child_note_reload(child, was_requested ? "the process exited during the reload" : NULL);
     g_clear_pointer(&child->status->runner, message_free);
     if (spec_needs_runner(child->assignment->spec))
         child->status->runner = message_new(&brood__runner_report__descriptor);
@@ -418,7 +418,7 @@ static void show_unkillable(struct child *child)
 {
     child->status->has_unkillable = TRUE;
     child->status->unkillable = TRUE;
-    set_reason(child, "it was killed and does not end: the kernel holds a process of it");
+    set_reason(child, "a process has not exited after SIGKILL: it is blocked in the kernel");
 }
 
 /* Resets the fields that depend on the state. */
@@ -446,22 +446,22 @@ static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
     show_failure(child, child->failure);
     child->status->has_restart_at = TRUE;
     child->status->restart_at = wall_ms + (child->retry_ms > now_ms ? child->retry_ms - now_ms : 0);
-    set_reason(child, child->why != NULL ? child->why : "waiting to be started again");
+    set_reason(child, child->why != NULL ? child->why : "waiting to restart");
 }
 
 static void show_unhealthy(struct child *child)
 {
     show_state(child->status, BROOD__CHILD_STATE__STOPPING);
     show_failure(child, child->failing);
-    g_autofree char *reason = g_strdup_printf("being stopped: %s", child->failing_why);
+    g_autofree char *reason = g_strdup_printf("stopping: %s", child->failing_why);
     set_reason(child, reason);
 }
 
 static void show_stopped(struct child *child)
 {
     g_autofree char *reason = child->why != NULL
-                                  ? g_strdup_printf("stopped as asked (%s)", child->why)
-                                  : g_strdup("stopped as asked");
+                                  ? g_strdup_printf("stopped on request (%s)", child->why)
+                                  : g_strdup("stopped on request");
     show_end(child, BROOD__CHILD_STATE__STOPPED, reason);
     if (child->status->stop_trouble != NULL)
         show_failure(child, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
@@ -471,7 +471,7 @@ static void show_stopped(struct child *child)
 static void show_left(struct child *child)
 {
     g_autofree char *reason =
-        g_strdup_printf("it has ended, and what it had started is to end too: %s", child->left);
+        g_strdup_printf("the main process exited; waiting for the rest to exit: %s", child->left);
     show_state(child->status, BROOD__CHILD_STATE__STOPPING);
     set_reason(child, reason);
 }
@@ -481,7 +481,7 @@ static void show_cleaning(struct child *child)
     show_nothing(child);
     hide_pid(child->status);
     show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-    set_reason(child, "it has ended, and is being cleaned up: after_stop, runtime directories");
+    set_reason(child, "exited; clean-up is in progress (after_stop, runtime directories)");
 }
 
 static void show_starting(struct child *child)
@@ -489,13 +489,14 @@ static void show_starting(struct child *child)
     Brood__ChildStatus *status = child->status;
     show_state(status, BROOD__CHILD_STATE__STARTING);
     if (!child->executed) hide_pid(status);
-    const char *how = child->why != NULL ? "being started again" : "being started";
+    const char *how = child->why != NULL ? "restarting" : "starting";
     if (child->executed && child_checks_readiness(child))
-        how = child->passed_ms != 0 ? "ready; not yet for stable_ms" : "started, and not ready yet";
+        how = child->passed_ms != 0 ? "ready; waiting for stable_ms to pass"
+                                    : "started, but not ready yet";
     if (child->passed_ms != 0 && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__STARTED))
         how = "started; waiting for its daemon or its after_start commands";
     if (child->executed && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING))
-        how = "being prepared: directories, sandbox, before_start commands";
+        how = "preparing to start: directories, sandbox, before_start commands";
     g_autofree char *reason =
         child->why != NULL ? g_strdup_printf("%s (%s)", how, child->why) : g_strdup(how);
     status->last_failure = g_strdup(child->why);
@@ -511,14 +512,14 @@ static void show_running(struct child *child)
     bool serves = !child->announced_stop;
     show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STOPPING);
     child->status->ready = serves;
-    set_reason(child, serves ? "" : "it has sent STOPPING=1");
+    set_reason(child, serves ? "" : "sent STOPPING=1");
 }
 
 bool child_show_unready(struct child *child, const char *why)
 {
     /* After a restart the reason tells how the previous process ended, which says more. */
     if (child->state != CHILD_STARTING || child->why != NULL) return false;
-    g_autofree char *reason = g_strconcat("started, and not ready yet: ", why, NULL);
+    g_autofree char *reason = g_strconcat("started, but not ready yet: ", why, NULL);
     if (g_strcmp0(reason, child->status->reason) == 0) return false;
     set_reason(child, reason);
     return true;
@@ -560,7 +561,7 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
         break;
     case CHILD_STOPPING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-        set_reason(child, "asked to stop");
+        set_reason(child, "stop requested");
         break;
     case CHILD_UNHEALTHY: show_unhealthy(child); break;
     case CHILD_BACKOFF: show_backoff(child, now_ms, wall_ms); break;

@@ -51,7 +51,7 @@ static enum life_event decide_by_policy(struct supervisor *supervisor, struct ch
     child->retry_ms = decision.at_ms;
     if (child->status->incarnation >= INCARNATION_MAX &&
         (decision.verdict == RESTART_NOW || decision.verdict == RESTART_LATER)) {
-        child_set_why(child, "started %u times on this node", INCARNATION_MAX);
+        child_set_why(child, "reached the limit of %u starts on this node", INCARNATION_MAX);
         return LIFE_END_EXHAUSTED;
     }
     switch (decision.verdict) {
@@ -79,7 +79,8 @@ static enum life_event decide_next(struct supervisor *supervisor, struct child *
     child_begin_epoch(child, g_steal_pointer(&child->next), incarnation);
     child->next_incarnation = 0;
     if (incarnation > 0 && assignment_is_temporary(child->assignment)) {
-        child_set_why(child, "its record was lost, and a job is not started twice");
+        child_set_why(child,
+                      "the node lost its record of this job, and a job is never started twice");
         return LIFE_END_STOPPED;
     }
     return child_wants_up(child) ? restart_or_wait(supervisor, child) : LIFE_END_STOPPED;
@@ -123,7 +124,7 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
     if (!exit->stopped) return decide_by_policy(supervisor, child, exit);
-    child_set_why(child, "its node's warden stopped it"); /* in a shutdown, without the agent */
+    child_set_why(child, "stopped by the node's warden"); /* in a shutdown, without the agent */
     return decide_interrupted(supervisor, child);
 }
 
@@ -159,7 +160,7 @@ enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct 
         child->executed = true;
         child->started_ms = supervisor->now_ms - ago_ms; /* the best estimate */
     }
-    if (!child->had_been_up) child_set_why(child, "its node was restarted");
+    if (!child->had_been_up) child_set_why(child, "the node was restarted");
     else if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
     return decide_interrupted(supervisor, child);

@@ -52,7 +52,7 @@ static void follow_request(struct supervisor *supervisor, struct child *child)
     }
     Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
     nothing.index = assignment->handoff;
-    nothing.reason = (char *)"it was not running when it was to be asked";
+    nothing.reason = (char *)"the child was not running when its state was requested";
     keep_response(supervisor, child, &nothing);
 }
 
@@ -83,9 +83,9 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || child->live_epoch != event->epoch || child->state == CHILD_DISOWNED)
-        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not known");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not found");
     Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
-    nothing.reason = (char *)"the older one was not running";
+    nothing.reason = (char *)"the older instance was not running";
     child->conflict = true;
     if (child_has_conflict_response(child)) {
         supervisor_add_effect(supervisor, child, EFFECT_REPORT);
@@ -104,7 +104,7 @@ bool supervisor_step_conflict_response(struct supervisor *supervisor,
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || !child->conflict || child->live_epoch != event->epoch ||
         child_has_conflict_response(child) || child->state == CHILD_DISOWNED)
-        return supervisor_stale(error, event->name, "was not told of another");
+        return supervisor_stale(error, event->name, "unexpected response to resolve_conflict");
     keep_conflict(supervisor, child, event->response, true);
     return true;
 }
@@ -119,7 +119,7 @@ bool supervisor_step_handoff_response(struct supervisor *supervisor,
     if (child == NULL || child->state == CHILD_DISOWNED ||
         child->handoff_requested != response->index ||
         child->assignment->handoff != response->index || child->status->handoff != NULL)
-        return supervisor_stale(error, event->name, "was not asked for its state");
+        return supervisor_stale(error, event->name, "unexpected response to begin_handoff");
     keep_response(supervisor, child, response);
     return true;
 }
@@ -132,7 +132,8 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
         child->handoff_sent != event->handoff_state_index || child->live_epoch != event->epoch ||
         child->live_incarnation != event->incarnation || child->assignment->handoff_state == NULL ||
         child->assignment->handoff_state->index != event->handoff_state_index)
-        return supervisor_stale(error, event->name, "another state, or process, is known");
+        return supervisor_stale(error, event->name,
+                                "the delivery result is for another state or process");
     Brood__ChildStatus *status = child->status;
     g_clear_pointer(&status->handoff_trouble, g_free);
     if (event->error_text != NULL) {

@@ -22,7 +22,7 @@ static void note_started(struct child *child, int32_t pid, uint64_t started_ms, 
 static bool step_started(struct supervisor *supervisor, struct child *child,
                          const struct supervisor_event *event, GError **error)
 {
-    if (child->executed) return supervisor_stale(error, event->name, "started twice");
+    if (child->executed) return supervisor_stale(error, event->name, "duplicate start event");
     note_started(child, event->pid, supervisor->now_ms, supervisor->wall_ms);
     limits_in_force_set(child->status, event->limits);
     bool checked = child_checks_readiness(child) || child->status->runner != NULL;
@@ -37,7 +37,9 @@ static bool step_started(struct supervisor *supervisor, struct child *child,
 static bool step_not_started(struct supervisor *supervisor, struct child *child,
                              const struct supervisor_event *event, GError **error)
 {
-    if (child->executed) return supervisor_stale(error, event->name, "has been started");
+    if (child->executed)
+        return supervisor_stale(error, event->name,
+                                "start failure reported after a successful start");
     if (event->failure.unused) child_undo_begin(child);
     supervisor_enter(supervisor, child,
                      supervisor_decide_not_started(supervisor, child, &event->failure));
@@ -47,7 +49,7 @@ static bool step_not_started(struct supervisor *supervisor, struct child *child,
 static bool step_exited(struct supervisor *supervisor, struct child *child,
                         const struct supervisor_event *event, GError **error)
 {
-    if (child->ended_ms != 0) return supervisor_stale(error, event->name, "exited twice");
+    if (child->ended_ms != 0) return supervisor_stale(error, event->name, "duplicate exit event");
     child->ended_ms = supervisor->now_ms;
     if (event->exit.left > 0) child_note_left(child, &event->exit);
     supervisor_enter(supervisor, child, LIFE_EXITED);
@@ -66,7 +68,7 @@ static bool step_extend(struct supervisor *supervisor, struct child *child,
                           ? (int64_t)(supervisor->leave_end_ms - supervisor->now_ms)
                           : INT64_MAX;
     if (!stops || assignment_limits_stop(child->assignment) || left_ms <= 0)
-        return supervisor_stale(error, event->name, "has no more time to stop");
+        return supervisor_stale(error, event->name, "the stop timeout cannot be extended");
     supervisor_add_effect(supervisor, child, EFFECT_EXTEND)->kill_after_ms =
         MIN(event->limit_ms, left_ms);
     return true;
@@ -76,7 +78,7 @@ static bool step_ready(struct supervisor *supervisor, struct child *child,
                        const struct supervisor_event *event, GError **error)
 {
     if (child->state != CHILD_STARTING || !child->executed || child->passed_ms != 0)
-        return supervisor_stale(error, event->name, "is not awaited");
+        return supervisor_stale(error, event->name, "unexpected readiness event");
     child->passed_ms = supervisor->now_ms;
     bool waits = child_stable_ms(child) > 0 || child->status->runner != NULL;
     supervisor_enter(supervisor, child, waits ? LIFE_EXECUTED : LIFE_READY);
@@ -88,7 +90,9 @@ static bool step_unhealthy(struct supervisor *supervisor, struct child *child,
                            const struct supervisor_event *event, GError **error)
 {
     bool judged = child->state == CHILD_RUNNING || child->state == CHILD_STARTING;
-    if (!judged || !child->executed) return supervisor_stale(error, event->name, "is not checked");
+    if (!judged || !child->executed)
+        return supervisor_stale(error, event->name,
+                                "check result for a process that is not being checked");
     child_note_failing(child, event->failure.class, event->failure.reason);
     supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
     return true;
@@ -97,7 +101,8 @@ static bool step_unhealthy(struct supervisor *supervisor, struct child *child,
 static bool step_status_text(struct supervisor *supervisor, struct child *child,
                              const struct supervisor_event *event, GError **error)
 {
-    if (child->state == CHILD_DISOWNED) return supervisor_stale(error, event->name, "is not ours");
+    if (child->state == CHILD_DISOWNED)
+        return supervisor_stale(error, event->name, "no longer assigned to this node");
     child_set_text(child, event->text);
     supervisor_save_and_report(supervisor, child);
     return true;
@@ -129,7 +134,7 @@ static bool step_runner(struct supervisor *supervisor, struct child *child,
 {
     Brood__ChildStatus *status = child->status;
     if (child->state == CHILD_DISOWNED || status->runner == NULL)
-        return supervisor_stale(error, child->name, "has no runner of ours");
+        return supervisor_stale(error, child->name, "unexpected runner report");
     if (status->runner->main_pid == 0 && report->main_pid > 0) {
         MESSAGE_SET(status, started_at, supervisor->wall_ms);
         child->started_ms = supervisor->now_ms; /* slow hooks do not make a long run */
@@ -176,7 +181,7 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
 {
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (child == NULL || !child_state_is_alive(child->state) || !is_same(child, event))
-        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "no such process");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "process not found");
     switch (event->kind) {
     case EVENT_STARTED: return step_started(supervisor, child, event, error);
     case EVENT_NOT_STARTED: return step_not_started(supervisor, child, event, error);
@@ -203,7 +208,7 @@ bool supervisor_step_cleaning(struct supervisor *supervisor, const struct superv
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     bool missing = child != NULL && child->state == CHILD_RECALLED && !child->had_ended;
     if (child == NULL || !is_same(child, event) || !(missing || child_state_is_alive(child->state)))
-        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "no such process");
+        return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "process not found");
     child->cleaning = true;
     child->unkillable = false;
     if (missing) {
@@ -249,7 +254,9 @@ static bool is_dealt_with(const struct child *child, const struct supervisor_eve
 bool supervisor_step_alive(struct supervisor *supervisor, const struct supervisor_event *event,
                            GError **error)
 {
-    if (supervisor->listed) return supervisor_stale(error, event->name, "listed too late");
+    if (supervisor->listed)
+        return supervisor_stale(error, event->name,
+                                "process listed after the warden's list was complete");
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (event->ended && is_dealt_with(child, event)) return true;
     bool known = child != NULL && child->state == CHILD_RECALLED && is_same(child, event);

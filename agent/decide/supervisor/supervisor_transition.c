@@ -118,8 +118,8 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
 {
     const struct life_rule *rule = life_rule(child->state, event);
     if (!rule->possible) {
-        g_error("child '%s' is %s: '%s' cannot happen", child->name, child_state_name(child->state),
-                life_event_name(event));
+        g_error("child '%s' is %s: event '%s' is invalid in this state", child->name,
+                child_state_name(child->state), life_event_name(event));
     }
     bool was_alive = child_state_is_alive(child->state);
     if (was_alive) supervisor->alive -= 1;

@@ -19,10 +19,11 @@ struct row {
 static const struct metric node_metrics[] = {
     {"brood_node_cpu_seconds_total", "CPU time used on the machine since it was started.",
      USAGE_CPU_US, 1000000},
-    {"brood_node_cpu_capacity_cores", "Processors of the machine.", USAGE_PROCESSORS, 0},
+    {"brood_node_cpu_capacity_cores", "Number of processors in the machine.", USAGE_PROCESSORS, 0},
     {"brood_node_memory_used_bytes", "Memory of the machine that is not available to new programs.",
      USAGE_MEMORY_BYTES, 0},
-    {"brood_node_memory_capacity_bytes", "Memory of the machine.", USAGE_MEMORY_CAPACITY_BYTES, 0},
+    {"brood_node_memory_capacity_bytes", "Total memory of the machine.",
+     USAGE_MEMORY_CAPACITY_BYTES, 0},
     {0},
 };
 
@@ -30,7 +31,7 @@ static const struct metric child_metrics[] = {
     {"brood_child_cpu_seconds_total", "CPU time used by the child since its last start.",
      USAGE_CPU_US, 1000000},
     {"brood_child_cpu_throttled_seconds_total",
-     "Time for which its CPU limit has held the child back since its last start.",
+     "Time for which the child was throttled by its CPU limit since its last start.",
      USAGE_THROTTLED_US, 1000000},
     {"brood_child_cpu_limit_cores", "The CPU limit in the spec of the child.", CPU_LIMIT_MILLIS,
      1000},
@@ -38,7 +39,7 @@ static const struct metric child_metrics[] = {
      USAGE_MEMORY_BYTES, 0},
     {"brood_child_memory_limit_bytes", "The memory limit in the spec of the child.",
      MEMORY_LIMIT_BYTES, 0},
-    {"brood_child_processes", "Processes of the child.", USAGE_PROCESSES, 0},
+    {"brood_child_processes", "Number of processes of the child.", USAGE_PROCESSES, 0},
     {"brood_child_read_bytes_total", "Bytes read from storage by the child since its last start.",
      USAGE_READ_BYTES, 0},
     {"brood_child_written_bytes_total",

@@ -116,12 +116,12 @@ def kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_name(cl
     for number in (1, 2, 3):
         cluster.witness_reader.mark()
         said = cluster.programs[f"agent-n{number}"].log_text
-        starts = said().count("agent of node=")
+        starts = said().count("agent started node=")
         cluster.crash(f"agent-n{number}")
         # Until then the two would die together, and nothing here starts them again.
         wait_until(
             "the next agent has begun",
-            lambda: said().count("agent of node=") > starts,
+            lambda: said().count("agent started node=") > starts,
             10 * cluster.slow,
         )
         cluster.crash(f"warden-n{number}")

@@ -335,7 +335,7 @@ def the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
     command = ["/bin/sh", "-c", "echo disk full; exit 3"]
     trial.api.put("dash-job", command, wait="stopped", restart="temporary")
     trial.go("#/child/dash-job/runs")
-    trial.wait_text("#drawer-panel", "exit code 3")
+    trial.wait_text("#drawer-panel", "exited with code 3")
     trial.browser.click("#drawer-panel summary")
     trial.wait_text("#drawer-panel pre", "disk full")
     trial.shot("runs")

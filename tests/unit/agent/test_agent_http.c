@@ -145,15 +145,15 @@ END_TEST
 
 START_TEST(what_makes_no_sense_is_refused_with_the_field)
 {
-    expect_response("GET", "/v1/children/other/logs", 404, "no such child");
-    expect_response("GET", "/v1/children/..%2f..%2fetc/logs", 400, "not a name");
+    expect_response("GET", "/v1/children/other/logs", 404, "child not found");
+    expect_response("GET", "/v1/children/..%2f..%2fetc/logs", 400, "invalid child name");
     expect_response("GET", "/v1/children/web/logs?tail=-1", 400, "\"field\":\"/tail\"");
     expect_response("GET", "/v1/children/web/logs?tail=99999999999999999999", 400, "/tail");
     expect_response("GET", "/v1/children/web/logs?stream=stdin", 400, "\"field\":\"/stream\"");
     expect_response("GET", "/v1/children/web/logs?epoch=x", 400, "\"field\":\"/epoch\"");
     expect_response("POST", "/v1/children/web/logs", 405, "only GET");
-    expect_response("GET", "/v1/children/web", 404, "no such path");
-    expect_response("GET", "/", 404, "no such path");
+    expect_response("GET", "/v1/children/web", 404, "path not found");
+    expect_response("GET", "/", 404, "path not found");
 }
 END_TEST
 

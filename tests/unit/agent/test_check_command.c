@@ -19,13 +19,13 @@ static const struct {
     size_t count;
     const char *reason;
 } bad_commands[] = {
-    {bad, 3, "command '/bin/sh' exited with 3"},
-    {killed, 3, "command '/bin/sh' was killed by SIGKILL"},
-    {hanging, 3, "command '/bin/sh' did not end within 300 ms"},
+    {bad, 3, "command '/bin/sh' exited with code 3"},
+    {killed, 3, "command '/bin/sh' was killed by signal SIGKILL"},
+    {hanging, 3, "command '/bin/sh' timed out after 300 ms"},
     {missing, 1,
-     "command 'no-such-program' exited with 127: brood-runner: command 'no-such-program' does not "
-     "exist in any directory of PATH"},
-    {talking, 3, "command '/bin/sh' exited with 1: it is 300 s behind"},
+     "command 'no-such-program' exited with code 127: brood-runner: command 'no-such-program' "
+     "not found in PATH"},
+    {talking, 3, "command '/bin/sh' exited with code 1: it is 300 s behind"},
 };
 
 static void run_command(char **command, size_t count, int64_t timeout_ms)
@@ -122,7 +122,7 @@ START_TEST(a_script_without_an_interpreter_is_run_by_the_shell)
     ck_assert_int_eq(chmod(path, 0755), 0);
     run_command(command, G_N_ELEMENTS(command), TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
-    expect_last("exited with 5");
+    expect_last("exited with code 5");
 }
 END_TEST
 

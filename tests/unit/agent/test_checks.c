@@ -94,7 +94,7 @@ START_TEST(another_program_at_its_port_does_not_answer_for_it)
     run_until(&unhealthy_count, 1, "it has failed");
     g_autofree char *who = g_strdup_printf("pid %d (", getpid());
     expect_last(getenv("BROOD_NAME") == NULL ? who : "child '");
-    expect_last("listens there, not this child");
+    expect_last(", not by this child");
     stop_serving();
     kill(status.pid, SIGKILL);
     ck_assert_int_eq(waitpid(status.pid, NULL, 0), status.pid);
@@ -120,9 +120,9 @@ static const struct {
 } bad_responses[] = {
     {"HTTP/1.1 500 Oh\r\n\r\n", "status 500"},
     {"HTTP/1.1 503 Oh\r\nContent-Length: 8\r\n\r\n300 s\nbehind\n", "status 503: 300 s behind"},
-    {"SSH-2.0-OpenSSH_9.2\r\n", "its answer is not HTTP"},
-    {"HTTP/1.1 2", "it hung up"},
-    {NULL, "no answer within 300 ms"},
+    {"SSH-2.0-OpenSSH_9.2\r\n", "invalid HTTP response"},
+    {"HTTP/1.1 2", "connection closed without a response"},
+    {NULL, "no response within 300 ms"},
 };
 
 START_TEST(a_page_that_is_not_well_is_told_of)
@@ -131,7 +131,7 @@ START_TEST(a_page_that_is_not_well_is_told_of)
     watch_health(BROOD__HEALTH__TYPE__HTTP,
                  bad_responses[_i].response == NULL ? 300 : TEST_TIMEOUT_MS);
     run_until(&unhealthy_count, 1, "it has failed");
-    expect_last("its health check failed 2 times in a row; last: GET :");
+    expect_last("health check failed 2 times in a row; last error: GET :");
     expect_last(bad_responses[_i].reason);
     stop_serving();
 }

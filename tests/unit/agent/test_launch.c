@@ -100,7 +100,7 @@ START_TEST(a_declared_port_that_is_taken_is_said_with_who_has_it)
     ck_assert_int_eq(failure.class, BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN);
     ck_assert(failure.retry); /* it may be given back */
     g_autofree char *beginning =
-        g_strdup_printf("port %u ('http') is taken by ", ntohs(address.sin_port));
+        g_strdup_printf("port %u ('http') is in use by ", ntohs(address.sin_port));
     ck_assert(g_str_has_prefix(failure.reason, beginning));
     close(fd);
     Brood__PortEntry **ports =

@@ -270,10 +270,11 @@ START_TEST(what_the_disk_refuses_is_counted_where_it_is_missing)
     write_text(out_fd, "two\n");
     struct log_reader *reader = open_reader((struct log_reader_options){.filter = only_out}, 100);
     g_autoptr(GString) text = read_text(reader);
-    ck_assert_msg(g_regex_match_simple("^one\nbrood: about [0-9]{2} bytes of output are lost here: "
-                                       "Not a directory\ntwo\n$",
-                                       text->str, 0, 0),
-                  "%s", text->str);
+    ck_assert_msg(
+        g_regex_match_simple("^one\nbrood: about [0-9]{2} bytes of output were lost here: "
+                             "Not a directory\ntwo\n$",
+                             text->str, 0, 0),
+        "%s", text->str);
     log_reader_free(reader);
 }
 END_TEST
@@ -308,7 +309,7 @@ START_TEST(nobody_waits_for_a_disk_that_stands_still)
     }
     ck_assert_uint_lt(text->len, 2 * LIMIT_OUTPUT_CHILD_BYTES);
     ck_assert_ptr_nonnull(
-        strstr(text->str, "bytes of output are lost here: the disk took nothing"));
+        strstr(text->str, "bytes of output were lost here: writes to the disk were stalled"));
     close(disk);
 }
 END_TEST
@@ -587,7 +588,7 @@ START_TEST(the_journal_gets_whole_lines_with_their_fields)
     logs_detach_all(logs);
     expect_entry("MESSAGE=no end PRIORITY=6 ");
     logs_report_lost(logs, "web", 5, 1, 7);
-    expect_entry("MESSAGE=brood: about 7 bytes of output are lost here");
+    expect_entry("MESSAGE=brood: about 7 bytes of output were lost here");
 }
 END_TEST
 

@@ -51,7 +51,8 @@ START_TEST(a_limit_that_the_node_does_not_allow_is_named_with_what_it_does)
     ck_assert_ptr_null(launch_find_refused_limit(&limits));
     limits.nofile = UINT64_MAX - 1;
     g_autofree char *refused = launch_find_refused_limit(&limits);
-    ck_assert(g_str_has_prefix(refused, "limits.nofile is 18446744073709551614, and this node "));
+    ck_assert(g_str_has_prefix(refused,
+                               "limits.nofile is 18446744073709551614, which exceeds this node"));
 }
 END_TEST
 
@@ -65,7 +66,7 @@ START_TEST(a_forking_daemon_is_not_started_without_cgroups)
     process.has_forking = process.forking = TRUE;
     ck_assert(!start_failure_of_node(&spec, false, &failure));
     ck_assert(start_failure_of_node(&spec, true, &failure));
-    ck_assert(!failure.retry && strstr(failure.reason, "needs cgroups") != NULL);
+    ck_assert(!failure.retry && strstr(failure.reason, "requires cgroups") != NULL);
 }
 END_TEST
 

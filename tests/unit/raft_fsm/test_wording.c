@@ -124,11 +124,11 @@ START_TEST(a_failed_step_reports_the_last_failure_of_its_child)
     Brood__ChildStatus *status = command->report->report->children[0];
     status->incarnation = 2;
     status->reason = g_strdup("starting (once more)");
-    status->last_failure = g_strdup("exit code 3");
+    status->last_failure = g_strdup("exited with code 3");
     run(command);
     const Brood__Deployment *head = state_deployment(state, deployment)->head;
     ck_assert_uint_eq(head->n_failing, 1);
-    ck_assert_str_eq(head->failing[0]->reason, "exit code 3");
+    ck_assert_str_eq(head->failing[0]->reason, "exited with code 3");
 }
 END_TEST
 

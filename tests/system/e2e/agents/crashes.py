@@ -276,7 +276,7 @@ def an_agent_whose_warden_died_before_it_began_leaves_the_pid_file_alone(cluster
             check=False,
         )
     expect_equal(cluster.pid("agent-n1"), successor, "the pid in the file")
-    expect("the warden is gone" in late.stderr, f"it says: {late.stderr}")
+    expect("the warden has exited" in late.stderr, f"it says: {late.stderr}")
 
 
 @scenario(lease_ms=2000, restart=False, seconds=60)
@@ -401,7 +401,7 @@ def a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluste
     log = pathlib.Path(cluster.data, "agent-n1.log")
     wait_until(
         "the lease is given up",
-        lambda: "giving up the lease" in log.read_text(),
+        lambda: "releasing the lease" in log.read_text(),
         15 * cluster.slow,
         0.005,
     )
@@ -546,7 +546,11 @@ def after_a_leave_that_cannot_be_written_down_the_next_agent_starts_nothing(clus
     cluster.kill("server-1")
     successor = Program(cluster, "successor", command).start()
     try:
-        wait_until("it has begun", lambda: " hello " in successor.log_text(), 10 * cluster.slow)
+        wait_until(
+            "it has begun",
+            lambda: "connected to the warden" in successor.log_text(),
+            10 * cluster.slow,
+        )
         assert_stays("starts on n1", starts_on_n1, 1.5, equal_to=before)
     finally:
         successor.stop()

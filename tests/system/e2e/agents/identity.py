@@ -117,7 +117,9 @@ def an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
     swap_disk(".real")
     expect_refusal()
     cluster.kill("agent-n1/agent")
-    wait_until("another agent starts", lambda: agent.log_text().count("hello children") == 2, 30)
+    wait_until(
+        "another agent starts", lambda: agent.log_text().count("connected to the warden") == 2, 30
+    )
     expect_refusal()
 
     swap_disk(".empty", ".real")

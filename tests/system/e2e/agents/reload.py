@@ -94,7 +94,7 @@ def a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
         path = os.path.join(os.path.dirname(cluster.brood), name)
         for text in (None, "#!/bin/sh\nexit 127\n"):
             with replaced(path, text):
-                expect_failure(cluster, f"no working {path}")
+                expect_failure(cluster, f"cannot run the installed program {path}")
     certificate, _ = cluster.authority.files("agent", "n1")
     with replaced(certificate, "nonsense"):
         expect_failure(cluster, "holds no certificate")

@@ -65,7 +65,9 @@ def a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(cluster):
     log = pathlib.Path(cluster.data, "agent-n1.log")
     cluster.kill("server-1")
     wait_until("the other is fenced", lambda: not process_alive(fenced["pid"]), 15 * cluster.slow)
-    wait_until("the fence kills", lambda: "what may not outlive it" in log.read_text(), 15)
+    wait_until(
+        "the fence kills", lambda: "lease expired: stopping the children" in log.read_text(), 15
+    )
     # That is a tenth of the lease before its end.
     assert_stays("the held child keeps running", lambda: len(starts()) <= 1, 0.3)
     crash()
@@ -76,7 +78,7 @@ def a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(cluster):
     cluster.kill("warden-n1")
     wait_until(
         "a new warden has no lease to start it under",
-        lambda: "name=held" in (text := log.read_text().rpartition("the warden is gone")[2])
+        lambda: "name=held" in (text := log.read_text().rpartition("the warden has exited")[2])
         and "waiting for the node's lease" in text,
         15 * cluster.slow,
     )

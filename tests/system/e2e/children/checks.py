@@ -114,7 +114,7 @@ def a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
     )
     expect_equal(
         (loading["state"], loading["ready"], loading["reason"]),
-        ("starting", False, "started, and not ready yet"),
+        ("starting", False, "started, but not ready yet"),
         "before it is ready",
     )
     answer = cluster.get("/v1/names/web?wait=running&timeout_ms=300")
@@ -188,7 +188,10 @@ def who_is_not_ready_in_time_is_stopped_with_that_reason_and_started_again(clust
         30 * cluster.slow,
     )
     expect(
-        any("not ready within 700 ms: no READY=1" in reason for reason in reasons(cluster, "web")),
+        any(
+            "not ready within 700 ms: READY=1 was not received" in reason
+            for reason in reasons(cluster, "web")
+        ),
         "the reason",
     )
     tell(cluster, "web", "ready")
@@ -305,10 +308,10 @@ def who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     for name in specs:
         wait_until(f"'{name}' is started again", lambda name=name: again(name), 30 * cluster.slow)
     for name, words in (
-        ("status", "failed 3 times in a row; last: GET :"),
-        ("hanging", "no answer within 500 ms"),
-        ("muted", "watchdog: no WATCHDOG=1 came for 900 ms"),
-        ("command", "exited with 1"),
+        ("status", "failed 3 times in a row; last error: GET :"),
+        ("hanging", "no response within 500 ms"),
+        ("muted", "watchdog timeout: WATCHDOG=1 was not received for 900 ms"),
+        ("command", "exited with code 1"),
     ):
         found = reasons(cluster, name)
         expect(
@@ -393,8 +396,8 @@ def a_port_counts_once_the_child_itself_listens_there(cluster):
     cluster.put(again, wait=None)
     failed = cluster.wait_state("again", "failed", seconds=30)
     expect(
-        f"port {port}: pid {os.getpid()} (" in failed["reason"]
-        and "listens there, not this child" in failed["reason"],
+        f"port {port}: the port is in use by pid {os.getpid()} (" in failed["reason"]
+        and ", not by this child" in failed["reason"],
         failed["reason"],
     )
     started = cluster.child("web")
@@ -445,7 +448,7 @@ def who_has_a_port_at_one_address_is_told_when_a_child_ends_without_it(cluster):
             failed = cluster.wait_state(name, "failed", seconds=20)
             expect_equal(failed["failure"], "port_taken", failed["reason"])
             expect(
-                f"port {port} ('http') is taken by pid {os.getpid()} (" in failed["reason"],
+                f"port {port} ('http') is in use by pid {os.getpid()} (" in failed["reason"],
                 failed["reason"],
             )
 
@@ -512,7 +515,7 @@ def a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
         )
         expect(
             any(
-                "exited with 1: the replica is 300 s behind" in reason
+                "exited with code 1: the replica is 300 s behind" in reason
                 for reason in reasons(cluster, name)
             ),
             f"the reason of '{name}'",

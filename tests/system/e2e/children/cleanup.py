@@ -53,7 +53,10 @@ def a_killed_runner_is_cleaned_up_once_and_before_the_next_start(cluster):
     replace_agent(cluster)
 
     # One clean-up that takes long does not hold up the others.
-    for child, words in ((failing, "exit code 3: no disk"), (hanging, "timed out after 100 ms")):
+    for child, words in (
+        (failing, "exited with code 3: no disk"),
+        (hanging, "timed out after 100 ms"),
+    ):
         child.ask("stop")
         child.becomes("stopped", words)
         expect(not has_directory(child), f"the directory of {child.name} is left")
@@ -117,13 +120,13 @@ def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster
         shared = boxed.becomes("running")["spec"]["directories"]
         heir = Child(cluster, "heir").put("running", user="nobody", cwd="/", directories=shared)
         kill_runner(boxed)
-        boxed.becomes("failed", "killed by SIGKILL")
+        boxed.becomes("failed", "killed by signal SIGKILL")
         expect_equal(boxed.diary(), ["start 1", "nobody", "read-only"], "what ran")
         expect(has_directory(boxed), "a running child has lost its directory")
         heir.ask("stop")
         heir.becomes("stopped")
         expect(not has_directory(boxed), "their directory is left")
-    doomed.becomes("failed", "its clean-up failed: killed by SIGKILL")
+    doomed.becomes("failed", "clean-up failed: killed by signal SIGKILL")
     expect_equal(doomed.diary()[1:], ["clean 1 KILL 1"] * 3, "the attempts")
     os.rmdir((doomed.home / "directory").read_text().strip())
     expect_equal(owed(cluster), [], "what is still owed")

@@ -45,7 +45,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             {"command": ["./server"]},
             ("failed",),
             "bad_command",
-            ("'./server' does not exist in the working directory '/'", "--cwd"),
+            ("'./server' not found in the working directory '/'", "--cwd"),
         ),
         "relative-script": (
             {"command": ["./no-interpreter"], "cwd": os.path.dirname(no_interpreter)},
@@ -57,25 +57,25 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             {"command": [foreign]},
             ("failed",),
             "bad_command",
-            ("not a program for this machine",),
+            ("invalid executable format",),
         ),
         "foreign-interpreter": (
             {"command": [foreign_script], "process": {"nice": 1}},
             ("failed",),
             "bad_command",
-            ("not a program for this machine",),
+            ("invalid executable format",),
         ),
         "bad-command": (
             {"command": ["/no/such/program"]},
             ("failed",),
             "bad_command",
-            ("/no/such/program", "does not exist", "tried on n"),
+            ("/no/such/program", "not found", "tried on n"),
         ),
         "not-executable": (
             {"command": [no_program]},
             ("failed",),
             "bad_command",
-            (no_program, "may not be executed"),
+            (no_program, "permission denied"),
         ),
         "bad-interpreter": (
             {"command": [no_interpreter]},
@@ -99,13 +99,13 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             {"command": sleeper, "ports": {"http": port}, "backoff": LATER},
             ("backoff",),
             "port_taken",
-            (f"port {port} ('http') is taken by", f"pid {os.getpid()}"),
+            (f"port {port} ('http') is in use by", f"pid {os.getpid()}"),
         ),
         "out-of-memory": (
             {"command": EATER, "limits": {"memory_bytes": 64 << 20}, "backoff": LATER},
             ("backoff",),
             "out_of_memory",
-            ("out of memory: limit 64 MiB",),
+            ("out of memory: reached the limit of 64 MiB",),
         ),
         "crash-by-code": (
             {
@@ -114,13 +114,13 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             },
             ("backoff",),
             "crash",
-            ("exit code 3: cannot open the database",),
+            ("exited with code 3: cannot open the database",),
         ),
         "crash-by-signal": (
             {"command": ["/bin/sh", "-c", "kill -SEGV $$"], "backoff": LATER},
             ("backoff",),
             "crash",
-            ("killed by SIGSEGV",),
+            ("killed by signal SIGSEGV",),
         ),
         "fits-nowhere": (
             {"command": sleeper, "placement": {"require": ["disk == ssd"]}},
@@ -135,13 +135,13 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             },
             ("backoff",),
             "crash",
-            ("restarted 1 time in 60 s; last: exit code 4",),
+            ("restarted 1 time in 60 s; last: exited with code 4",),
         ),
         "start-timeout": (
             {"command": sleeper, "ready": {"type": "notify", "timeout_ms": 300}, "backoff": LATER},
             ("backoff",),
             "start_timeout",
-            ("not ready within 300 ms: no READY=1",),
+            ("not ready within 300 ms: READY=1 was not received",),
         ),
         "unhealthy": (
             {
@@ -156,13 +156,16 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             },
             ("backoff",),
             "health",
-            ("health check failed 2 times in a row; last: command '/bin/false' exited with 1",),
+            (
+                "health check failed 2 times in a row; last error: "
+                "command '/bin/false' exited with code 1",
+            ),
         ),
         "temporary": (
             {"command": ["/bin/sh", "-c", "exit 5"], "restart": "temporary"},
             ("failed",),
             "crash",
-            ("exit code 5",),
+            ("exited with code 5",),
         ),
     }
     fence_me = cluster.put(
@@ -278,7 +281,7 @@ def a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(clu
         }
 
     with open("/proc/self/comm", encoding="utf-8") as file:
-        reason = f"port {port} ('http') is taken by pid {os.getpid()} ({file.read().strip()})"
+        reason = f"port {port} ('http') is in use by pid {os.getpid()} ({file.read().strip()})"
     wait_until(
         "all say that the port is taken",
         lambda: expect_equal(

@@ -371,7 +371,7 @@ def no_child_waits_for_an_agent_or_a_disk_that_stands_still(cluster):
 
     wait_until(
         "the log tells what the agent did not read",
-        lambda: "bytes of output are lost here: the agent did not read" in log(),
+        lambda: "bytes of output were lost here: the agent did not read" in log(),
         30 * cluster.slow,
     )
     os.close(full)

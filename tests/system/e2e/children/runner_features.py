@@ -122,7 +122,7 @@ def hooks_run_in_order_and_once_each_although_the_agent_dies_in_them(cluster):
     web.notes("last")
     expect_equal(web["state"], "stopping", "its state in after_stop")
     web.allow("last")
-    web.becomes("stopped", "after_stop command 1 ('/bin/sh') failed: exit code 3: no disk")
+    web.becomes("stopped", "after_stop command 1 ('/bin/sh') failed: exited with code 3: no disk")
     expect_equal(
         web.diary(),
         ["before", "main", "after", "HUP", f"stop {pid}", "TERM", "last", "exited 0"],
@@ -141,7 +141,7 @@ def a_start_through_a_runner_that_fails_says_why(cluster):
     cases = [
         (
             "hook",
-            "before_start command 1 ('/bin/sh') failed: exit code 1: line 7 is wrong",
+            "before_start command 1 ('/bin/sh') failed: exited with code 1: line 7 is wrong",
             {
                 **once,
                 "success_exit_codes": [1],
@@ -162,7 +162,7 @@ def a_start_through_a_runner_that_fails_says_why(cluster):
         ("start_failed", f"environment file '{fifo}'", {"env_files": [fifo]}),
         (
             "bad_command",
-            "command '/nowhere' does not exist",
+            "command '/nowhere' not found",
             {"command": ["/nowhere"], "stop_mode": "all"},
         ),
         ("bad_directory", "working directory '/nowhere'", {"cwd": "/nowhere", "stop_mode": "all"}),
@@ -173,12 +173,12 @@ def a_start_through_a_runner_that_fails_says_why(cluster):
         ),
         (
             "crash",
-            "exit code 4: oops",
+            "exited with code 4: oops",
             {**once, "command": sh("echo oops >&2; exit 4"), "stop_mode": "all"},
         ),
         (
             "crash",
-            "killed by SIGUSR1",
+            "killed by signal SIGUSR1",
             {**once, "command": sh("kill -USR1 $$"), "stop_mode": "all"},
         ),
     ]
@@ -189,7 +189,7 @@ def a_start_through_a_runner_that_fails_says_why(cluster):
         hooks={"before_start": [hook("test -e tried || { : >tried; exit 1; }")]}
     ).becomes("running")
     Child(cluster, "away").put(**once, command=sh("sleep 1000 &"), stop_mode="all").becomes(
-        "completed", "into the background"
+        "completed", "left background processes"
     )
 
 
@@ -224,7 +224,7 @@ def a_runner_stops_as_the_warden_does_and_cleans_up_after_a_kill(cluster):
     crashed.allow("last")
     expect_equal(crashed.becomes("running")["last_exit"]["signal"], "SIGKILL", "how it had ended")
     expect_equal(
-        stubborn.becomes("stopped", "after SIGTERM and was killed")["failure"],
+        stubborn.becomes("stopped", "after SIGTERM and had to be killed")["failure"],
         "stop_timeout",
         "its failure",
     )
@@ -348,7 +348,7 @@ def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
         "named", f"sleep 1000 & setsid sh -c '{gate('write')}; echo $$ >pid; exec sleep 1000' &"
     )
     if cluster.node("n1")["containment"] == "weak":
-        named.becomes("failed", "needs cgroups")
+        named.becomes("failed", "requires cgroups")
         return
     twice = forking(
         "twice", f"setsid sh -c '{gate('fork')}; sleep 1000 & echo $! >pid' &", pid_file=False
@@ -361,7 +361,7 @@ def a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
     )
     forking("none", "true", restart="temporary").becomes("failed", "without leaving a daemon")
     forking("bad", "echo no port >&2; exit 2", restart="temporary").becomes(
-        "failed", "exit code 2: no port"
+        "failed", "exited with code 2: no port"
     )
     named.notes("write")
     expect_equal(named["state"], "starting", "its state without a pid file")
@@ -787,7 +787,7 @@ def the_runner_of_an_unprivileged_agent_has_a_sandbox_too(cluster):
         expect_equal([path for path in private if wrapper and path.owner() == "daemon"], [], "/tmp")
         if cluster.node("own")["containment"] == "weak":
             Child(cluster, "forking").put(process={"forking": True}).becomes(
-                "failed", "needs cgroups"
+                "failed", "requires cgroups"
             )
 
 

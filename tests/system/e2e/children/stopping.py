@@ -54,7 +54,7 @@ def a_stop_that_had_to_kill_is_no_good_stop(cluster):
         done = cluster.run(command, f"slow-{command}")
         expect_equal(done.returncode, 11, f"exit code of brood {command}")
         expect(
-            "did not end within 300 ms after SIGTERM" in done.stderr,
+            "did not exit within 300 ms after SIGTERM" in done.stderr,
             f"brood {command} says: {done.stderr}",
         )
         if command == "stop":
@@ -64,7 +64,7 @@ def a_stop_that_had_to_kill_is_no_good_stop(cluster):
                 ("stopped", "stop_timeout"),
                 "what is shown of it",
             )
-            expect("was killed" in child["reason"], child["reason"])
+            expect("had to be killed" in child["reason"], child["reason"])
     expect_equal(
         len([event for event in cluster.events() if event["type"] == "killed"]), 3, "events"
     )

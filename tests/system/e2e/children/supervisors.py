@@ -192,14 +192,16 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
 
     bad = supervisor("one", "stop_child")
     expect(
-        "max_restarts allow (3 within 60 s)" in bad["reason"] and "exit code 3" in bad["reason"],
+        "max_restarts allow (3 within 60 s)" in bad["reason"]
+        and "exited with code 3" in bad["reason"],
         f"its reason is '{bad['reason']}'",
     )
     expect_equal(cluster.child("one-good")["state"], "running", "its sibling")
     bad = supervisor("all", "stop_all")
     good = cluster.wait_state("all-good", "failed")
     expect(
-        "'all-bad': exit code 3" in good["reason"], f"the sibling's reason is '{good['reason']}'"
+        "'all-bad': exited with code 3" in good["reason"],
+        f"the sibling's reason is '{good['reason']}'",
     )
     shown = cluster.api("GET", "/v1/supervisors/all")
     expect_equal(
@@ -259,7 +261,7 @@ def one_that_crashes_among_99_disturbs_none_of_them(cluster):
     limited = cluster.wait_state("limited", "failed", seconds=10 * cluster.slow)
     expect(
         "max_restarts allow (6 within 600 s)" in limited["reason"]
-        and "exit code 3" in limited["reason"],
+        and "exited with code 3" in limited["reason"],
         f"its reason is '{limited['reason']}'",
     )
     endless = cluster.child("endless")

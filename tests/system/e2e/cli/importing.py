@@ -60,7 +60,7 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
         done.stderr,
     )
     expect(
-        "exit code 3" in done.stderr and "was killed" in done.stderr,
+        "exited with code 3" in done.stderr and "had to be killed" in done.stderr,
         f"the reasons are missing: {done.stderr}",
     )
     expect("only seen to stay alive" in done.stderr, f"it claims too much: {done.stderr}")

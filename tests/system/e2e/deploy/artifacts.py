@@ -176,7 +176,7 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         (wrong, f"its sha256 is {sum_of(program(2))}"),
         (dict(wrong, url=origin.url + "/plain/nothing"), "HTTP status 404"),
         (dict(wrong, url="http://127.0.0.1:1/run"), "connect"),
-        (origin.offer(b"just some text", unpack=True), "unpack: "),
+        (origin.offer(b"just some text", unpack=True), "cannot unpack the archive: "),
         (packed(("a/../../up", b"x")), "'a/../../up' points outside the target"),
         (packed((f"{outside}/file", b"x")), "points outside the target"),
         (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' points outside the target"),
@@ -222,7 +222,7 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     cluster.put(spec_of(origin.offer(program(3), "held"), name="new"), wait=None)
     wait_until(
         "it waits",
-        lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching its artifacts",
+        lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching artifacts",
         10 * cluster.slow,
     )
     # The same file from elsewhere does not wait for that download.

@@ -228,7 +228,7 @@ def under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(cluste
         said = release(
             3, ROLLED_BACK, "  | opening the database\n  | version 3: no such column: price\n"
         )
-        expect("web-1 failed on n" in said and "exit code 1" in said, said)
+        expect("web-1 failed on n" in said and "exited with code 1" in said, said)
         expect_equal(
             (running(), pids(cluster)["web-2"]),
             (good, untouched),
@@ -623,6 +623,8 @@ def a_pipeline_checks_compares_runs_jobs_prunes_and_goes_back(cluster):
             )
         )["children"]
         expect(
-            not child["ok"] and "exit code 3" in child["reason"] and "oops" in child["last_output"],
+            not child["ok"]
+            and "exited with code 3" in child["reason"]
+            and "oops" in child["last_output"],
             f"the crasher: {child}",
         )

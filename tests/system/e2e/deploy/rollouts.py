@@ -125,7 +125,7 @@ def a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
         "the broken release",
     )
     expect(
-        "exit code 3" in failing["reason"]
+        "exited with code 3" in failing["reason"]
         and "loading 3\n" in failing["log_tail"]
         and "no database\n" in failing["log_tail"],
         failing,

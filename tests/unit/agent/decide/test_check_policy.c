@@ -110,7 +110,7 @@ START_TEST(no_failure_counts_in_the_start_period_until_a_check_was_good)
     expect_verdict(check_probe_done(&check, false, "no", 1000), CHECK_WAIT);
     expect_failure(check_probe_done(&check, false, "no", 1100),
                    BROOD__CHILD_STATUS__FAILURE__HEALTH,
-                   "its health check failed 2 times in a row; last: no");
+                   "health check failed 2 times in a row; last error: no");
     set_up();
     health.start_period_ms = 1000;
     watch_health(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0);
@@ -126,7 +126,7 @@ START_TEST(a_notice_makes_it_ready_and_none_is_a_failure)
     expect_verdict(check_due(&check, 1499), CHECK_WAIT);
     expect_verdict(notified("WATCHDOG=1", 1499), CHECK_WAIT);
     expect_failure(check_due(&check, 1500), BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT,
-                   "not ready within 500 ms: no READY=1 came to its NOTIFY_SOCKET");
+                   "not ready within 500 ms: READY=1 was not received on NOTIFY_SOCKET");
     set_up();
     await(BROOD__READY__TYPE__NOTIFY, 500, 1000);
     expect_verdict(notified("READY=1", 1400), CHECK_PASSED);
@@ -158,7 +158,7 @@ START_TEST(so_many_failures_in_a_row_are_one_too_many)
     expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
     expect_failure(check_probe_done(&check, false, "status 500", now_ms),
                    BROOD__CHILD_STATUS__FAILURE__HEALTH,
-                   "its health check failed 3 times in a row; last: status 500");
+                   "health check failed 3 times in a row; last error: status 500");
     ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
 }
 END_TEST
@@ -171,7 +171,7 @@ START_TEST(one_failure_may_be_enough)
     ck_assert_uint_le(now_ms, 1000);
     expect_verdict(check_due(&check, now_ms), CHECK_PROBE);
     expect_failure(check_probe_done(&check, false, "no", now_ms),
-                   BROOD__CHILD_STATUS__FAILURE__HEALTH, "its health check failed: no");
+                   BROOD__CHILD_STATUS__FAILURE__HEALTH, "health check failed: no");
 }
 END_TEST
 
@@ -200,11 +200,11 @@ START_TEST(a_watchdog_wants_a_sign_of_life_in_time)
     ck_assert_uint_eq(check_deadline_ms(&check), 5999);
     expect_verdict(notified("READY=1", 3000), CHECK_WAIT); /* is not a sign of life */
     expect_failure(check_due(&check, 5999), BROOD__CHILD_STATUS__FAILURE__HEALTH,
-                   "watchdog: no WATCHDOG=1 came for 3000 ms");
+                   "watchdog timeout: WATCHDOG=1 was not received for 3000 ms");
     set_up();
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
     expect_failure(notified("WATCHDOG=trigger", 10), BROOD__CHILD_STATUS__FAILURE__HEALTH,
-                   "it asked to be started again: WATCHDOG=trigger");
+                   "the child reported a failure with WATCHDOG=trigger");
 }
 END_TEST
 
@@ -258,7 +258,7 @@ START_TEST(a_child_that_announces_its_stop_and_stays_fails)
     notified("EXTEND_TIMEOUT_USEC=5000000", 90000);
     expect_verdict(check_due(&check, 94999), CHECK_WAIT);
     expect_failure(check_due(&check, 95000), BROOD__CHILD_STATUS__FAILURE__HEALTH,
-                   "it sent STOPPING=1 and did not exit in time");
+                   "sent STOPPING=1 but did not exit in time");
 }
 END_TEST
 

@@ -153,22 +153,24 @@ START_TEST(each_failure_has_its_class_and_says_what_was_tried)
         const char *reason;
     } rows[] = {
         {WARDEN_STEP_EXEC, ENOENT, BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
-         "command '/x' does not exist"},
+         "command '/x' not found"},
         {WARDEN_STEP_LIMITS, EPERM, BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
-         "its limits (memory_bytes 4096, pids 7) cannot be set: Operation not permitted"},
+         "cannot set the resource limits (memory_bytes 4096, pids 7): Operation not permitted"},
         {WARDEN_STEP_EXEC, EACCES, BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
-         "command '/x' may not be executed: it is no program, or user and permissions do not fit"},
+         "cannot execute command '/x': permission denied (the file is not executable, or the "
+         "user has no access to it)"},
         {WARDEN_STEP_EXEC, ENOEXEC, BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false,
-         "command '/x' is not a program for this machine: it, or its interpreter, is built for "
-         "another processor or system, or is damaged"},
+         "cannot execute command '/x': invalid executable format (the program or its "
+         "interpreter is built for "
+         "another processor or system, or is damaged)"},
         {WARDEN_STEP_EXEC, ETXTBSY, BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-         "command '/x' could not be executed: Text file busy"},
+         "cannot execute command '/x': Text file busy"},
         {WARDEN_STEP_DIRECTORY, ENOENT, BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
-         "working directory '/none': No such file or directory"},
+         "cannot enter the working directory '/none': No such file or directory"},
         {WARDEN_STEP_USER, EPERM, BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
-         "cannot become user 'nobody-here': Operation not permitted"},
+         "cannot switch to user 'nobody-here': Operation not permitted"},
         {WARDEN_STEP_CLONE, EAGAIN, BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-         "no process can be made: Resource temporarily unavailable"},
+         "cannot create a process: Resource temporarily unavailable"},
         {WARDEN_STEP_TABLE, ENOSPC, BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
          "this node cannot run more children"},
     };

@@ -11,58 +11,60 @@ static const struct {
 } rows[] = {
     {{.known = false},
      BROOD__CHILD_STATUS__FAILURE__INTERRUPTED,
-     "interrupted by a failure of its node's warden or agent"},
+     "interrupted by a failure of the node's warden or agent"},
     {{.known = true, .started = true, .code = 3},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "exit code 3"},
+     "exited with code 3"},
     {{.known = true, .started = true, .code = 3, .last_words = "no database"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "exit code 3: no database"},
+     "exited with code 3: no database"},
     {{.known = true,
       .started = true,
       .code = 127,
       .last_words = "/usr/bin/env: ‘python3\\r’: No such file or directory"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "exit code 127: /usr/bin/env: ‘python3\\r’: No such file or directory (its lines end as "
-     "on Windows)"},
+     "exited with code 127: /usr/bin/env: ‘python3\\r’: No such file or directory (the script has "
+     "Windows line endings)"},
     {{.known = true, .started = true, .code = 0, .last_words = "bye"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "exit code 0"},
+     "exited with code 0"},
     {{.known = true, .started = true, .code = -1, .signal = SIGABRT, .last_words = "x > 0"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "killed by SIGABRT: x > 0"},
+     "killed by signal SIGABRT: x > 0"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .last_words = "ready"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "killed by SIGKILL"},
+     "killed by signal SIGKILL"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_LIMIT},
      BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
-     "out of memory: limit 256 MiB"},
+     "out of memory: reached the limit of 256 MiB"},
     {{.known = true, .started = true, .code = 137, .oom = WARDEN_OOM_LIMIT},
      BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
-     "out of memory: limit 256 MiB"},
+     "out of memory: reached the limit of 256 MiB"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_MACHINE},
      BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY,
-     "out of memory: its node had none left (its own limit of 256 MiB was not reached)"},
+     "out of memory: the node ran out of memory (the child's limit of 256 MiB was not reached)"},
     {{.known = true,
       .started = true,
       .code = 1,
-      .taken_port = "port 80 ('http') is taken by pid 7 (nginx)",
+      .taken_port = "port 80 ('http') is in use by pid 7 (nginx)",
       .last_words = "bind: Address already in use"},
      BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN,
-     "exit code 1 (port 80 ('http') is taken by pid 7 (nginx)): bind: Address already in use"},
+     "exited with code 1 (port 80 ('http') is in use by pid 7 (nginx)): bind: Address already in "
+     "use"},
     {{.known = true,
       .started = true,
       .code = 1,
-      .taken_port = "port 80 ('http') is taken by pid 7 (nginx)",
+      .taken_port = "port 80 ('http') is in use by pid 7 (nginx)",
       .last_words = "no database"},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "exit code 1 (port 80 ('http') is taken by pid 7 (nginx)): no database"},
+     "exited with code 1 (port 80 ('http') is in use by pid 7 (nginx)): no database"},
     {{.known = true, .started = true, .code = 1, .oom = WARDEN_OOM_LIMIT},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "exit code 1 (a process of it had been killed: out of memory: limit 256 MiB)"},
+     "exited with code 1 (one of its processes was killed earlier: out of memory: reached the "
+     "limit of 256 MiB)"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .fenced = true},
      BROOD__CHILD_STATUS__FAILURE__FENCED,
-     "the node's lease ended"},
+     "the node's lease expired"},
 };
 
 START_TEST(each_end_has_its_class_and_says_what_helps)
@@ -87,12 +89,13 @@ START_TEST(a_child_without_a_limit_can_be_out_of_memory)
         .known = true, .started = true, .code = -1, .signal = SIGKILL, .oom = WARDEN_OOM_MACHINE};
     Brood__ChildStatus__Failure class;
     g_autofree char *of_node = exit_reason(&spec, &exit, &class);
-    ck_assert_str_eq(of_node, "out of memory: its node had none left (it has no limit of its own)");
+    ck_assert_str_eq(of_node,
+                     "out of memory: the node ran out of memory (the child has no memory limit)");
     ck_assert_int_eq(class, BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY);
     exit.oom = WARDEN_OOM_LIMIT;
     g_autofree char *of_cgroup = exit_reason(&spec, &exit, &class);
     ck_assert_str_eq(of_cgroup,
-                     "out of memory: its cgroup reached a limit that is not in its spec");
+                     "out of memory: reached a cgroup limit that is not set in the spec");
 }
 END_TEST
 

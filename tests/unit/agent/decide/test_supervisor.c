@@ -25,7 +25,7 @@ static void running(const char *words, const char *name)
 START_TEST(a_wanted_child_is_started_and_runs)
 {
     at(s, 0), want_up(s, "web epoch=5"), expect(s, "start web 5.1; report web starting");
-    expect_reason(s, "web", "being started");
+    expect_reason(s, "web", "starting");
     at(s, 3), started(s, "web", 4711), expect(s, "report web running");
     const Brood__ChildStatus *status = status_of(s, "web");
     ck_assert_int_eq(status->pid, 4711);
@@ -56,8 +56,8 @@ START_TEST(a_crash_is_restarted_in_the_same_step)
     ck_assert(status->last_exit->has_code && status->last_exit->code == 1);
     ck_assert_uint_eq(status->last_exit->at, SCENARIO_WALL_MS + 20);
     ck_assert(!status->has_pid);
-    expect_reason(s, "web", "being started again (exit code 1)");
-    ck_assert_str_eq(supervisor_status(s->supervisor, "web")->last_failure, "exit code 1");
+    expect_reason(s, "web", "restarting (exited with code 1)");
+    ck_assert_str_eq(supervisor_status(s->supervisor, "web")->last_failure, "exited with code 1");
     at(s, 25), started(s, "web", 4712), expect(s, "report web running");
 }
 END_TEST
@@ -83,7 +83,7 @@ START_TEST(what_cannot_be_killed_says_so_until_it_is_gone)
     want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
     unkillable(s, "web"), expect(s, "report web stopping");
     ck_assert(status_of(s, "web")->unkillable);
-    expect_reason(s, "web", "it was killed and does not end: the kernel holds a process of it");
+    expect_reason(s, "web", "a process has not exited after SIGKILL: it is blocked in the kernel");
     supervisor_each(s->supervisor, note_live, &noted);
     ck_assert(noted);
     killed(s, "web", SIGKILL), expect(s, "report web stopped ended");
@@ -97,12 +97,12 @@ START_TEST(a_crashing_child_waits_longer_each_time)
     at(s, 20), exited(s, "web", 1), expect(s, "start web 1.2; report web starting");
     at(s, 40), exited(s, "web", 1), expect(s, "report web backoff"), expect_wake(s, 540);
     ck_assert_uint_eq(status_of(s, "web")->restart_at, SCENARIO_WALL_MS + 540);
-    expect_reason(s, "web", "exit code 1");
+    expect_reason(s, "web", "exited with code 1");
     at(s, 539), timer(s), expect_nothing(s);
     at(s, 540), timer(s), expect(s, "start web 1.3; report web starting");
     ck_assert(!status_of(s, "web")->has_restart_at);
     at(s, 560), killed(s, "web", SIGSEGV), expect(s, "report web backoff"), expect_wake(s, 1560);
-    expect_reason(s, "web", "killed by SIGSEGV");
+    expect_reason(s, "web", "killed by signal SIGSEGV");
     ck_assert_str_eq(status_of(s, "web")->last_exit->signal, "SIGSEGV");
     ck_assert(!status_of(s, "web")->last_exit->has_code);
 }
@@ -112,7 +112,7 @@ START_TEST(the_end_of_an_ordered_child_is_told_and_not_answered)
 {
     running("web ordered=1", "web");
     at(s, 20), exited(s, "web", 1), expect(s, "report web backoff ended limit");
-    expect_reason(s, "web", "exit code 1");
+    expect_reason(s, "web", "exited with code 1");
     expect_wake(s, UINT64_MAX);
     acknowledged(s, "web", 1), expect(s, "forget web");
     at(s, 30), want_up(s, "web ordered=1 restart=transient epoch=2");
@@ -134,7 +134,7 @@ START_TEST(an_ordered_child_that_ended_unseen_or_could_not_start_is_told_too)
 {
     running("web ordered=1", "web");
     agent_restarts(s, true), listed(s), expect(s, "report web backoff ended limit");
-    expect_reason(s, "web", "interrupted by a failure of its node's warden or agent");
+    expect_reason(s, "web", "interrupted by a failure of the node's warden or agent");
     at(s, 20), want_up(s, "db ordered=1"), expect(s, "start db 1.1; report db starting");
     not_started(s, "db", "no memory", true), expect(s, "report db backoff ended limit");
     want_up(s, "x ordered=1"), expect(s, "start x 1.1; report x starting");
@@ -155,7 +155,7 @@ START_TEST(a_spent_budget_is_given_back_to_the_control_plane)
     at(s, 20), exited(s, "web", 1), expect(s, "start web 1.2; report web starting");
     at(s, 30), exited(s, "web", 1), expect(s, "start web 1.3; report web starting");
     at(s, 40), exited(s, "web", 1), expect(s, "report web backoff ended limit");
-    expect_reason(s, "web", "restarted 2 times in 60 s; last: exit code 1");
+    expect_reason(s, "web", "restarted 2 times in 60 s; last: exited with code 1");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
     ck_assert(!supervisor_any_alive(s->supervisor));
     acknowledged(s, "web", 1), expect(s, "forget web");
@@ -167,7 +167,7 @@ START_TEST(a_transient_child_that_ends_well_is_completed)
 {
     running("job restart=transient", "job");
     exited(s, "job", 0), expect(s, "report job completed ended");
-    expect_reason(s, "job", "exit code 0");
+    expect_reason(s, "job", "exited with code 0");
 }
 END_TEST
 
@@ -175,7 +175,7 @@ START_TEST(a_temporary_child_that_crashes_has_failed)
 {
     running("job restart=temporary", "job");
     killed(s, "job", SIGKILL), expect(s, "report job failed ended");
-    expect_reason(s, "job", "killed by SIGKILL");
+    expect_reason(s, "job", "killed by signal SIGKILL");
     ck_assert_int_eq(status_of(s, "job")->failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
 }
 END_TEST
@@ -183,9 +183,9 @@ END_TEST
 START_TEST(a_command_that_does_not_exist_is_not_retried)
 {
     want_up(s, "web restart=permanent"), expect(s, "start web 1.1; report web starting");
-    not_started(s, "web", "command '/x' does not exist", false);
+    not_started(s, "web", "command '/x' not found", false);
     expect(s, "report web failed ended");
-    expect_reason(s, "web", "command '/x' does not exist");
+    expect_reason(s, "web", "command '/x' not found");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND);
 }
 END_TEST
@@ -194,7 +194,7 @@ START_TEST(what_has_run_is_tried_again_when_its_command_is_missing)
 {
     want_up(s, "web initial=500"), started(s, "web", 100);
     at(s, 20), exited(s, "web", 1), g_string_truncate(s->text, 0);
-    not_started(s, "web", "command '/x' does not exist", false), expect(s, "report web backoff");
+    not_started(s, "web", "command '/x' not found", false), expect(s, "report web backoff");
     at(s, 520), timer(s), started(s, "web", 101), g_string_truncate(s->text, 0);
     ck_assert_int_eq(supervisor_status(s->supervisor, "web")->state, BROOD__CHILD_STATE__RUNNING);
 }
@@ -223,12 +223,12 @@ END_TEST
 START_TEST(a_passing_failure_to_start_is_tried_again_within_the_budget)
 {
     want_up(s, "web initial=100 max=2"), expect(s, "start web 1.1; report web starting");
-    not_started(s, "web", "no process can be made", true);
+    not_started(s, "web", "cannot create a process", true);
     expect(s, "start web 1.2; report web starting");
-    not_started(s, "web", "no process can be made", true), expect(s, "report web backoff");
-    expect_reason(s, "web", "no process can be made");
+    not_started(s, "web", "cannot create a process", true), expect(s, "report web backoff");
+    expect_reason(s, "web", "cannot create a process");
     at(s, 100), timer(s), expect(s, "start web 1.3; report web starting");
-    not_started(s, "web", "no process can be made", true);
+    not_started(s, "web", "cannot create a process", true);
     expect(s, "report web backoff ended limit");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__START_FAILED);
 }
@@ -290,7 +290,7 @@ START_TEST(a_fenced_child_is_over_and_says_why)
 {
     running("web", "web");
     fenced(s, "web"), expect(s, "report web lost ended");
-    expect_reason(s, "web", "the node's lease ended");
+    expect_reason(s, "web", "the node's lease expired");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__FENCED);
 }
 END_TEST

@@ -59,9 +59,8 @@ START_TEST(an_end_that_was_missed_is_an_exit)
     listed(s);
     expect(s, "start job 1.2; report job starting; report once failed ended; "
               "start web 5.2; report web starting");
-    expect_reason(s, "once", "interrupted by a failure of its node's warden or agent");
-    expect_reason(s, "web",
-                  "being started again (interrupted by a failure of its node's warden or agent)");
+    expect_reason(s, "once", "interrupted by a failure of the node's warden or agent");
+    expect_reason(s, "web", "restarting (interrupted by a failure of the node's warden or agent)");
 }
 END_TEST
 
@@ -192,7 +191,7 @@ START_TEST(a_back_off_goes_on_and_is_not_counted_twice)
     at(s, 10), exited(s, "web", 1), at(s, 20), exited(s, "web", 1), expect_wake(s, 520);
     agent_restarts(s, true);
     at(s, 100), listed(s), expect(s, "report web backoff"), expect_wake(s, 520);
-    expect_reason(s, "web", "exit code 1");
+    expect_reason(s, "web", "exited with code 1");
     at(s, 520), timer(s), expect(s, "start web 1.3; report web starting");
     at(s, 530), exited(s, "web", 1), expect(s, "report web backoff ended limit");
 }
@@ -236,7 +235,7 @@ START_TEST(a_restart_of_the_machine_costs_no_budget)
     agent_restarts(s, false);
     listed(s);
     expect(s, "report job failed ended; start web 1.2; report web starting");
-    expect_reason(s, "job", "its node was restarted");
+    expect_reason(s, "job", "the node was restarted");
 }
 END_TEST
 
@@ -271,7 +270,8 @@ START_TEST(no_fence_token_comes_twice_when_records_are_lost)
     want_up(s, "once epoch=9 incarnation=1 restart=temporary");
     expect(s, "report once stopped ended");
     expect_reason(s, "once",
-                  "stopped as asked (its record was lost, and a job is not started twice)");
+                  "stopped on request (the node lost its record of this job, and a job is never "
+                  "started twice)");
 }
 END_TEST
 

@@ -27,7 +27,7 @@ START_TEST(a_stop_is_asked_for_and_reported_when_nothing_lives)
     expect(s, "stop web SIGTERM 700; report web stopping");
     main_ended(s, "web", 0), expect_nothing(s);
     exited(s, "web", 0), expect(s, "report web stopped ended");
-    expect_reason(s, "web", "stopped as asked (exit code 0)");
+    expect_reason(s, "web", "stopped on request (exited with code 0)");
 }
 END_TEST
 
@@ -91,8 +91,9 @@ START_TEST(a_stop_that_had_to_kill_says_so)
     want_down(s, "web shutdown=700");
     emptied(s, "web", &late);
     expect_reason(s, "web",
-                  "stopped as asked (killed by SIGKILL; it did not end within 700 ms after SIGTERM "
-                  "and was killed)");
+                  "stopped on request (killed by signal SIGKILL; the process did not exit "
+                  "within 700 ms after SIGTERM "
+                  "and had to be killed)");
     const Brood__ChildStatus *status = supervisor_status(s->supervisor, "web");
     ck_assert_int_eq(status->failure, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
     ck_assert_ptr_nonnull(status->stop_trouble);
@@ -104,12 +105,13 @@ START_TEST(what_a_program_has_left_keeps_its_place_and_is_named)
     const struct child_exit left = {.left = 1, .left_names = "web (pid 9)"};
     running("web", "web");
     left_others(s, "web", 0, "web (pid 9)"), expect(s, "report web stopping");
-    expect_reason(s, "web", "it has ended, and what it had started is to end too: web (pid 9)");
+    expect_reason(s, "web", "the main process exited; waiting for the rest to exit: web (pid 9)");
     emptied(s, "web", &left), expect(s, "start web 1.2; report web starting");
     expect_reason(s, "web",
-                  "being started again (exit code 0; it put itself or others into the background "
-                  "(web (pid 9)) and ended, which ends those too: it must stay in the foreground "
-                  "for as long as they run)");
+                  "restarting (exited with code 0; the main process exited and left "
+                  "background processes "
+                  "(web (pid 9)), which were stopped too; the program must stay in the "
+                  "foreground)");
     ck_assert_ptr_null(supervisor_status(s->supervisor, "web")->stop_trouble);
 }
 END_TEST
@@ -135,7 +137,7 @@ START_TEST(a_stop_during_a_start_that_fails_is_a_stop)
 {
     want_up(s, "web"), want_down(s, "web");
     g_string_truncate(s->text, 0);
-    not_started(s, "web", "command '/x' does not exist", false);
+    not_started(s, "web", "command '/x' not found", false);
     expect(s, "report web stopped ended");
 }
 END_TEST
@@ -233,7 +235,9 @@ START_TEST(an_epoch_that_is_over_is_not_started_again)
     exited(s, "web", 1), expect(s, "report web failed ended");
     acknowledged(s, "web", 5), expect(s, "forget web");
     want_up(s, "web epoch=5"), expect(s, "report web stopped ended");
-    expect_reason(s, "web", "stopped as asked (epoch 5 is over on this node, which has seen 5)");
+    expect_reason(s, "web",
+                  "stopped on request (epoch 5 has already ended on this node, whose latest "
+                  "epoch is 5)");
     acknowledged(s, "web", 5), expect(s, "forget web");
     want_up(s, "web epoch=6"), expect(s, "start web 6.1; report web starting");
 }

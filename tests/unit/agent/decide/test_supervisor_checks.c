@@ -36,7 +36,7 @@ START_TEST(a_checked_child_runs_once_it_is_found_ready)
     want_up(s, "web ready=notify"), expect(s, "start web 1.1; report web starting");
     ck_assert_int_eq(watch_of("web"), WATCH_QUIETLY);
     at(s, 5), started(s, "web", 4001), expect(s, "report web starting");
-    expect_reason(s, "web", "started, and not ready yet");
+    expect_reason(s, "web", "started, but not ready yet");
     expect_wake(s, UINT64_MAX);
     ck_assert_int_eq(watch_of("web"), WATCH_READINESS);
     ck_assert_uint_eq(supervisor_watched(s->supervisor, "web").started_ms, 5);
@@ -53,7 +53,7 @@ START_TEST(one_that_must_be_ready_for_a_while_runs_after_that)
     want_up(s, "web ready=notify stable=500");
     at(s, 10), started(s, "web", 4001), expect_wake(s, UINT64_MAX);
     at(s, 100), ready(s, "web"), expect_wake(s, 600);
-    expect_reason(s, "web", "ready; not yet for stable_ms");
+    expect_reason(s, "web", "ready; waiting for stable_ms to pass");
     ck_assert_int_eq(watch_of("web"), WATCH_QUIETLY);
     g_string_truncate(s->text, 0);
     at(s, 600), timer(s), expect(s, "report web running");
@@ -65,12 +65,12 @@ START_TEST(one_that_is_not_ready_in_time_is_stopped_and_started_again)
     want_up(s, "web ready=notify"), started(s, "web", 4001), g_string_truncate(s->text, 0);
     at(s, 30000), unhealthy(s, "web", "not ready within 30000 ms"),
         expect(s, "stop web SIGTERM 5000; report web stopping");
-    expect_reason(s, "web", "being stopped: not ready within 30000 ms");
+    expect_reason(s, "web", "stopping: not ready within 30000 ms");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__HEALTH);
     ck_assert_int_eq(watch_of("web"), WATCH_QUIETLY);
     ck_assert(!unhealthy(s, "web", "once more"));
     at(s, 30010), killed(s, "web", SIGTERM), expect(s, "start web 1.2; report web starting");
-    expect_reason(s, "web", "being started again (not ready within 30000 ms)");
+    expect_reason(s, "web", "restarting (not ready within 30000 ms)");
     ck_assert_str_eq(status_of(s, "web")->last_exit->signal, "SIGTERM");
 }
 END_TEST
@@ -110,7 +110,7 @@ START_TEST(a_stop_that_is_asked_for_meanwhile_ends_it_for_good)
     unhealthy(s, "web", "ill"), g_string_truncate(s->text, 0);
     want_down(s, "web health=notify"), expect(s, "stop web SIGTERM 5000; report web stopping");
     exited(s, "web", 0), expect(s, "report web stopped ended");
-    expect_reason(s, "web", "stopped as asked (exit code 0)");
+    expect_reason(s, "web", "stopped on request (exited with code 0)");
 }
 END_TEST
 
@@ -197,7 +197,7 @@ START_TEST(a_child_that_was_being_stopped_for_a_failed_check_and_is_gone_has_fai
     running("web restart=transient health=notify", "web"), unhealthy(s, "web", "ill");
     agent_restarts(s, true);
     listed(s), expect(s, "start web 1.2; report web starting");
-    expect_reason(s, "web", "being started again (ill)");
+    expect_reason(s, "web", "restarting (ill)");
 }
 END_TEST
 
