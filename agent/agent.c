@@ -100,7 +100,7 @@ void agent_describe_identity(Brood__AgentRegistration *registration,
     registration->uptime_ms = (int64_t)clock_boot_ms();
 }
 
-/* Where the children's ports are reached; newly allocated. */
+/* Returns the host at which the children's ports are reachable, for g_free. */
 static char *agent_address(const struct agent *agent)
 {
     if (agent->options->advertise != NULL) return g_strdup(agent->options->advertise);
@@ -148,7 +148,7 @@ static void on_cluster_written(uv_work_t *work, int status)
     agent->cluster_save.next_ms = clock_boot_ms() + CLUSTER_AGAIN_MS;
 }
 
-/* A job of its own, because an fsync may take longer than the store lets a write take. */
+/* Runs as a separate job, because an fsync may exceed the store's write timeout. */
 static void save_cluster(struct agent *agent)
 {
     if (store_identity(agent->store)->cluster_id != NULL ||
@@ -210,7 +210,7 @@ static void on_deadline(void *data)
 {
     struct agent *agent = data;
     agent_feed(agent, &(struct supervisor_event){.kind = EVENT_TIMER});
-    if (agent->leaving) agent_leave_check(agent); /* the last ones may have been given up */
+    if (agent->leaving) agent_leave_check(agent); /* the timer may have ended the last child */
 }
 
 static bool knows_child(const char *name, void *data)
@@ -259,8 +259,8 @@ static void on_exit_soon(void *data)
     uv_stop(&agent->loop);
 }
 
-/* Only the warden's signal makes the node leave. Anyone else's ends just this process: the warden
- * starts another agent, and the children keep running. */
+/* Only a signal from the warden makes the node leave. A signal from any other sender terminates
+ * just this process: the warden starts another agent, and the children keep running. */
 static void on_stop_signal(bool from_warden, void *data)
 {
     struct agent *agent = data;
@@ -277,7 +277,8 @@ static void on_stop_signal(bool from_warden, void *data)
 
 /* ---------------------------------------------------------------- opening and closing */
 
-/* The lock on the data directory is the warden's. Without it the files may be another agent's. */
+/* The warden holds the lock on the data directory. If the warden has exited, the files may belong
+ * to another agent. */
 static bool check_warden(GError **error)
 {
     if (!warden_is_gone(WARDEN_SOCKET_FD)) return true;
@@ -291,7 +292,7 @@ static bool write_pid(struct agent *agent, GError **error)
                           : g_build_filename(agent->options->data_dir, "agent.pid", NULL);
     if (!check_warden(error)) return false;
     g_autoptr(GError) failure = NULL;
-    if (!store_claim(agent->store, agent->pid_file, &failure)) /* the children matter more */
+    if (!store_claim(agent->store, agent->pid_file, &failure)) /* not worth stopping the children */
         g_warning("%s; continuing without a pid file", failure->message);
     return true;
 }
@@ -391,7 +392,7 @@ static void open_artifacts(struct agent *agent)
     agent->artifacts = artifact_needs_open(&agent->loop, agent->options, agent->supervisor, &hooks);
 }
 
-/* Until the warden has listed its processes, the records may be out of date: then it is empty. */
+/* Returns "" until the warden has listed its processes, because the records may be outdated. */
 static char *describe_status(void *data)
 {
     const struct agent *agent = data;
@@ -411,7 +412,7 @@ static char *describe_status(void *data)
     return json_encode_text(&status->base, NULL);
 }
 
-/* The children matter more than the socket, for example on a full disk. */
+/* A failure, for example on a full disk, is not fatal: the children must keep running. */
 static void open_status(struct agent *agent)
 {
     g_autoptr(GError) error = NULL;
@@ -522,8 +523,8 @@ void agent_close(struct agent *agent)
     g_free(agent->pid_file);
 }
 
-/* Becomes the new warden, which starts a new agent. It leaves the cleaning up to exec: agent_close
- * would wait for worker threads, which may be blocked. */
+/* Becomes the new warden, which starts a new agent. Resources are released by exec, because
+ * agent_close would wait for worker threads, which may be blocked. */
 static _Noreturn void become_warden(struct agent *agent)
 {
     const struct agent_options *options = agent->options;
@@ -540,8 +541,8 @@ static _Noreturn void become_warden(struct agent *agent)
     _exit(1);
 }
 
-/* -1 with errno; EWOULDBLOCK if a live warden holds the lock. Retries, because a process that the
- * dead warden had just forked may hold it briefly. */
+/* Returns the locked descriptor, or -1 with errno (EWOULDBLOCK if a running warden holds the lock).
+ * Retries, because a process that the dead warden had just forked may hold the lock briefly. */
 static int acquire_warden_lock(const char *data_dir)
 {
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
@@ -562,8 +563,8 @@ static void keep_lease(struct agent *agent)
     g_autoptr(GError) error = NULL;
     struct warden_lease lease =
         agent->ready ? session_lease_view(agent->session).message : agent->inherited_lease;
-    /* A node without a warden may be confirmed dead, so a long lease of a maintenance window must
-     * not wait for a late successor. */
+    /* A node without a warden may be confirmed dead. So the saved lease expires after one normal
+     * lease period, even if a maintenance window had granted a longer one. */
     uint64_t now_ms = clock_boot_ms(), expires_ms = MIN(lease.end_ms, now_ms + lease.lease_ms);
     if (expires_ms > now_ms && !store_save_lease(agent->store, &lease, expires_ms, &error))
         g_warning("%s", error->message);
@@ -573,11 +574,11 @@ void agent_outlive_warden(struct agent *agent)
 {
     int lock = acquire_warden_lock(agent->options->data_dir);
     if (lock < 0 && errno == EWOULDBLOCK) {
-        /* Another warden was started while this agent was paused. The processes are its own. */
+        /* Another warden was started while this agent was paused, and owns the processes now. */
         g_warning("not killing leftover processes: the data directory belongs to another warden");
         return;
     }
-    if (!agent->reporting_leave) keep_lease(agent); /* a leave has given it up */
+    if (!agent->reporting_leave) keep_lease(agent); /* a leave has released the lease */
     if (!agent_empty_leftovers(agent))
         g_warning("cannot kill some processes left by the previous warden");
     if (lock >= 0) close(lock);

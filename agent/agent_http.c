@@ -37,7 +37,7 @@ struct agent_http {
 /* The request in progress on a connection: `log` or `message`. */
 struct pending {
     struct log_request *log;
-    bool is_known; /* `log` is of a child that is here */
+    bool is_known; /* the child of `log` exists on this node */
     struct message_request *message;
 };
 
@@ -122,7 +122,7 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
         log_request_open(http->loop, connection, http->logs, name, &query, &hooks);
     bool is_known = http->hooks.knows(name, http->hooks.data);
     *slot = pending_open(http, connection, (struct pending){.log = request, .is_known = is_known});
-    return MHD_YES; /* it reads */
+    return MHD_YES; /* a worker thread is reading */
 }
 
 static enum MHD_Result begin_messages(struct agent_http *http, struct MHD_Connection *connection,
@@ -135,7 +135,7 @@ static enum MHD_Result begin_messages(struct agent_http *http, struct MHD_Connec
     http->message_requests += 1;
     *slot = pending_open(http, connection,
                          (struct pending){.message = message_request_open(connection, &hooks)});
-    return MHD_YES; /* the body comes */
+    return MHD_YES; /* the body follows */
 }
 
 static enum MHD_Result continue_messages(struct message_request *request,
@@ -153,7 +153,7 @@ static enum MHD_Result continue_messages(struct message_request *request,
     return message_request_is_ready(request) ? message_request_respond(request) : MHD_YES;
 }
 
-/* Not ready: the daemon is being closed. */
+/* A request that is not ready here was resumed because the daemon is closing. */
 static enum MHD_Result continue_logs(const struct pending *pending,
                                      struct MHD_Connection *connection)
 {
@@ -233,7 +233,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     bool is_post = strcmp(method, MHD_HTTP_METHOD_POST) == 0;
     if (strcmp(path, PATH_MESSAGES) == 0 && is_post) return begin_messages(http, connection, slot);
     if (*body_size > 0) {
-        *body_size = 0; /* nothing else takes a body */
+        *body_size = 0; /* no other route accepts a body */
         return MHD_YES;
     }
     bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
@@ -294,8 +294,9 @@ static char *with_port(const char *address, unsigned port)
     return g_strdup_printf("%.*s:%u", (int)(strrchr(address, ':') - address), address, port);
 }
 
-/* Falls back to any free port; the registration tells the servers which. If the agent failed to
- * start, the node would lose its children, and one of them may be holding the port. */
+/* If the port is in use, listens on any free port, which the registration reports to the servers.
+ * One of the children may be holding the port, and failing to start would cost the node all its
+ * children. */
 static bool listen_with_fallback(const char *address, int *fd, unsigned *port, GError **error)
 {
     g_autoptr(GError) first_error = NULL;

@@ -23,25 +23,25 @@
 
 struct agent_http_hooks {
     void *data;
-    bool (*knows)(const char *name, void *data); /* is there such a child? */
+    bool (*knows)(const char *name, void *data); /* does the child exist here? */
     /* Does this epoch of the name run here? */
     bool (*runs)(const char *name, uint64_t epoch, void *data);
-    /* Are this epoch and all earlier ones over on this node? */
+    /* Have this epoch and all earlier ones ended on this node? */
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
     const struct usage *usage;
 };
 
 struct agent_http;
-/* `address` is host:port; port 0 is chosen by the kernel. With `tls`, which is borrowed, it
- * speaks TLS with a new key, and serves only those who have a server's certificate; /metrics also
- * the client named "metrics". */
+/* `address` is host:port; with port 0 the kernel chooses one. If `tls` (borrowed) is set, the
+ * listener uses TLS with a new key and requires a server certificate. /metrics also accepts the
+ * certificate of the client named "metrics". */
 struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct tls_watch *tls,
                                    struct logs *logs, const struct agent_http_hooks *hooks,
                                    GError **error);
-/* Where it listens, as host:port. */
+/* Returns the listening address, as host:port. */
 const char *agent_http_address(const struct agent_http *http);
-/* The digest of that key, for the registration; NULL without TLS. */
+/* Returns the digest of the TLS key, for the registration; NULL without TLS. */
 const char *agent_http_key(const struct agent_http *http);
 /* Ends all requests and frees it. The loop must run once more to close its handles. Accepts NULL.
  */

@@ -1,5 +1,5 @@
-/* agent_internal.h — the state that effects.c, leave.c, warden_events.c and agent.c share. Each of
- * these calls only those that are named before it. Loop thread only. */
+/* agent_internal.h — the state shared by effects.c, leave.c, warden_events.c and agent.c. Each file
+ * calls only the files that precede it in this list. Loop thread only. */
 #ifndef BROOD_AGENT_AGENT_INTERNAL_H
 #define BROOD_AGENT_AGENT_INTERNAL_H
 
@@ -34,7 +34,7 @@ struct agent {
     struct supervisor_effects effects;
     GPtrArray *failed_starts; /* struct failed_start: to be fed once the effects are carried out */
     GHashTable *not_started;  /* names of failed_starts, borrowed from there */
-    GHashTable *unsaved; /* names whose records are still to be written: a full disk, a burst */
+    GHashTable *unsaved;      /* names whose records are unwritten (full disk, burst of starts) */
     struct reports *reports;
     struct launch *launch;
     struct cleanups *cleanups;
@@ -42,9 +42,9 @@ struct agent {
     GHashTable *awaited;    /* name → struct awaited_start: has not been sent to the warden */
     uv_work_t own_lookup;   /* of the agent's own user */
     GQueue queued_starts;   /* those of `awaited` that wait for their batch */
-    uint64_t next_batch_ms; /* not before: a slow disk must leave the loop time for the rest */
+    uint64_t next_batch_ms; /* earliest next batch, so that a slow disk cannot hog the loop */
     bool in_burst;          /* more assignments than a batch are being fed */
-    bool looks_up_self;     /* that is in progress */
+    bool looks_up_self;     /* own_lookup is in progress */
     struct child_checks *checks;
     struct artifact_needs *artifacts;
     struct logs *logs;
@@ -69,22 +69,22 @@ struct agent {
         GError *error;    /* of that job */
         uint64_t next_ms; /* the earliest next try; UINT64_MAX while it runs, and once it is done */
     } cluster_save;       /* stores the id of the node's cluster */
-    uint64_t wrong_cluster_log_ms; /* when that may be logged again */
+    uint64_t wrong_cluster_log_ms; /* earliest next "wrong cluster" warning */
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */
     char cgroup[WARDEN_CGROUP_SIZE]; /* parent of the children's cgroups */
     bool ready;                      /* the warden has listed its processes */
     bool leaving;                    /* a clean leave has been requested */
-    bool stops_all, reporting_leave; /* its later stages: the stops, and the last report */
+    bool stops_all, reporting_leave; /* later stages of the leave: stops, final report */
     bool restarting;                 /* only the agent exits; the warden starts another */
     bool warden_lost, finished;
 };
 
-/* effects.c: feeds the supervisor and carries its effects out. */
+/* effects.c: passes an event to the supervisor and carries out the resulting effects. */
 void agent_feed(struct agent *agent, const struct supervisor_event *event);
 void agent_on_registered(const Brood__AgentRegistered *response, void *agent);
 void agent_on_assignments(const Brood__Assignments *response, bool whole, void *agent);
-/* Goes on with the start that waits for the clean-up of `name`. False if there is none. */
+/* Resumes the start that is waiting for the clean-up of `name`. False if there is none. */
 bool agent_resume_start(struct agent *agent, const char *name);
 void agent_report(struct agent *agent, const char *name);
 /* Tries to write the records that could not be written. */
@@ -95,7 +95,7 @@ bool agent_recall(struct agent *agent, GError **error);
 /* leave.c */
 /* Requests the leave. It begins at once if the warden has listed its processes. */
 void agent_leave(struct agent *agent);
-/* Begins a leave that was requested before that list was complete. */
+/* Begins a leave that was requested before the warden had listed its processes. */
 void agent_leave_begin(struct agent *agent);
 /* session_hooks.announced: stops the children. */
 void agent_stop_all(void *agent);
@@ -107,7 +107,7 @@ void agent_on_left(bool reported, void *agent);
 void agent_on_leave_limit(void *agent);
 
 /* warden_events.c */
-extern const struct warden_link_hooks agent_warden_hooks; /* `data` is to be set */
+extern const struct warden_link_hooks agent_warden_hooks; /* the caller sets `data` */
 /* cleanups_hooks.ended. */
 void agent_on_cleaned(const struct supervisor_event *event, void *agent);
 /* Kills the processes of a dead warden. False if some survive. */

@@ -34,7 +34,7 @@ static void free_if_unused(struct data_watch *watch)
     g_free(watch);
 }
 
-/* Leaves in the batch those that have files. */
+/* Keeps only the children that have files in the batch. */
 static void sweep(uv_work_t *work)
 {
     const struct data_watch *watch = work->data;

@@ -1,6 +1,7 @@
-/* data_watch.h — finds out which children keep files in their BROOD_DATA_DIR. The servers must know
- * that beforehand, to say what stays behind when the node is lost. A few running children are
- * examined every two seconds, on another thread. All calls and `found` are on the loop's thread. */
+/* data_watch.h — detects which children keep files in their BROOD_DATA_DIR. The servers need to
+ * know this in advance, to report which data is left behind when the node is lost. Every two
+ * seconds a worker thread examines a batch of running children. All calls, and `found`, run in the
+ * loop thread. */
 #ifndef BROOD_AGENT_DATA_WATCH_H
 #define BROOD_AGENT_DATA_WATCH_H
 
@@ -16,8 +17,8 @@ struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
 /* The loop must run afterwards. Accepts NULL. */
 void data_watch_close(struct data_watch *watch);
 
-/* Whether the child of this status is known to have files. If it has ended, this reads its
- * directory, because that report is the last one. */
+/* Whether the child is known to have files. If the child has ended, this reads its directory,
+ * because no later report will follow. */
 bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status);
 /* The child has left the node. */
 void data_watch_forget(struct data_watch *watch, const char *name);

@@ -16,9 +16,9 @@
 #define STARTING_REPORT_MS 20
 #define BURST_REPORT_MS 50
 #define BATCH_STARTS 32 /* of a burst: they share one wait for the disk thread */
-#define BATCH_POLL_MS 5 /* for the warden to catch up, should it report nothing */
+#define BATCH_POLL_MS 5 /* in case the busy warden sends no message */
 #define SAVE_AGAIN_MS 1000
-#define FAILED_STARTS_MS 50 /* the longest that failed starts may hold the loop */
+#define FAILED_STARTS_MS 50 /* time limit for handling failed starts in one iteration */
 
 struct failed_start {
     char *name;
@@ -66,8 +66,8 @@ static void agent_fail_start(struct agent *agent, const struct supervisor_effect
 
 /* ---------------------------------------------------------------- starting */
 
-/* A start that waits for the clean-up of an earlier one, for its artifacts or its user, or that is
- * queued. */
+/* A start that is queued, or is waiting for an earlier clean-up, its artifacts or its user lookup.
+ */
 struct awaited_start {
     struct agent *agent;
     bool awaits_cleanup;
@@ -88,7 +88,8 @@ static void awaited_start_free(void *data)
     g_free(awaited);
 }
 
-/* The three steps of a start return false with the reason. This one completes its record. */
+/* The three steps of a start return false and set `failure`. This first step completes the record.
+ */
 static bool prepare_start(struct agent *agent, const struct supervisor_effect *effect,
                           struct start_failure *failure)
 {
@@ -109,7 +110,8 @@ static bool record_start(struct agent *agent, const struct supervisor_effect *ef
                          struct start_failure *failure)
 {
     g_autoptr(GError) error = NULL;
-    /* Save first: this has a timeout, while making the child's directory on that disk has none. */
+    /* Save first: saving has a timeout, but creating the child's directory on the same disk has
+     * none. */
     if (!agent_save_record(agent, effect->name, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
                                     "cannot save the child's record: %s", error->message);
@@ -151,7 +153,7 @@ static bool send_start(struct agent *agent, const struct supervisor_effect *effe
     return started;
 }
 
-/* `account`: NULL when the spec names no user. `recorded`: with its batch. */
+/* `account` is NULL if the spec names no user. `recorded`: the record was saved with its batch. */
 static void start_as(struct agent *agent, const struct supervisor_effect *effect,
                      const struct account *account, bool recorded)
 {
@@ -221,7 +223,7 @@ static void on_own(uv_work_t *work, int status)
     struct agent *agent = work->data;
     (void)status;
     agent->looks_up_self = false;
-    if (agent->warden_lost || agent->link == NULL) return; /* it ends */
+    if (agent->warden_lost || agent->link == NULL) return; /* the agent is exiting */
     finish_turn(agent);
 }
 
@@ -242,8 +244,8 @@ static void add_record(const struct agent *agent, const char *name, GPtrArray *r
     g_ptr_array_add(records, g_bytes_new_take(bytes, size));
 }
 
-/* As store_save_many. Takes unsaved records along, but no ends: those have a report waiting
- * (agent_save_again). */
+/* Like store_save_many. Also writes unsaved records, except those of ended children, which have a
+ * pending report (see agent_save_again). */
 static size_t save_batch(struct agent *agent, GPtrArray *records)
 {
     gpointer names[4 * BATCH_STARTS];
@@ -260,7 +262,8 @@ static size_t save_batch(struct agent *agent, GPtrArray *records)
     return saved;
 }
 
-/* Starts the first of the queue. Where a step fails, start_as repeats it and reports why. */
+/* Starts a batch from the head of the queue. If a step fails, start_as repeats it and reports the
+ * error. */
 static void start_batch(struct agent *agent)
 {
     g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)g_bytes_unref);
@@ -304,7 +307,7 @@ static bool is_of_burst(const struct agent *agent, const struct supervisor_effec
     return agent->in_burst || (effect->incarnation == 1 && has_backlog(agent));
 }
 
-/* Goes on with a start whose files are there. */
+/* Continues a start whose artifacts are installed. */
 static void find_user(struct agent *agent, struct awaited_start *awaited)
 {
     const Brood__ChildSpec *spec = supervisor_assignment(agent->supervisor, awaited->name)->spec;
@@ -406,7 +409,8 @@ static void await_stop(struct agent *agent, const struct supervisor_effect *effe
     postpone_leave_limit(agent, (uint64_t)limit_ms);
 }
 
-/* The supervisor keeps the time. During a leave, neither we nor the warden may give up before. */
+/* The supervisor times the delay. During a leave, neither the agent nor the warden may time out
+ * before the delay ends. */
 static void carry_out_delay(struct agent *agent, const struct supervisor_effect *effect)
 {
     g_autoptr(GError) error = NULL;
@@ -467,9 +471,9 @@ static void note_unsaved(struct agent *agent, const char *name, const char *why)
     deadline_set(&agent->save_again, clock_boot_ms() + SAVE_AGAIN_MS);
 }
 
-/* Saves the record, or schedules a retry. True if the disk is not misleading now. With a stale
- * record the next agent would restart an ended child, and with none it would reuse an incarnation.
- * So if saving fails, the end is marked in the old record. */
+/* Saves the record, or schedules a retry. Returns true if the record on disk is now accurate
+ * enough. With a stale record the next agent would restart an ended child, and without a record it
+ * would reuse an incarnation. So if saving fails, the end is marked in the old record. */
 static bool save_or_note(struct agent *agent, const char *name)
 {
     g_autoptr(GError) unsaved = NULL;
@@ -489,7 +493,8 @@ static void carry_out_save(struct agent *agent, const char *name, enum superviso
     const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, name);
     if (assignment != NULL) logs_set_limits(agent->logs, name, assignment->spec->logs);
     artifact_needs_update(agent->artifacts, name);
-    /* The warden would notify the next agent of an exec, so that can wait for the next batch. */
+    /* The warden would tell the next agent about the exec, so this save can wait for the next
+     * batch. */
     if (cause == EVENT_STARTED && has_batch(agent)) {
         g_hash_table_add(agent->unsaved, g_strdup(name));
         deadline_set(&agent->save_again,
@@ -499,8 +504,8 @@ static void carry_out_save(struct agent *agent, const char *name, enum superviso
     }
 }
 
-/* Report the end of an epoch only after the disk has it. The leader may place the child elsewhere
- * at once, and with the old record the next agent would start it here too. */
+/* Report the end of an epoch only after it is on disk. The leader may place the child elsewhere
+ * immediately, and with the old record the next agent would start it here too. */
 static bool may_report(struct agent *agent, const Brood__ChildStatus *status)
 {
     return !status->ended || !g_hash_table_contains(agent->unsaved, status->name) ||
@@ -522,8 +527,8 @@ static void carry_out_forget(struct agent *agent, const char *name)
     forget_record(agent, name);
 }
 
-/* A start that has not reached the warden may give its incarnation back. Reporting that number now
- * would make later reports look stale. */
+/* A start that has not reached the warden may still release its incarnation. Reporting that number
+ * now would make later reports look stale. */
 static void put_report(struct agent *agent, const Brood__ChildStatus *status)
 {
     Brood__ChildStatus reported = *status;
@@ -541,7 +546,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     reports_put(agent->reports, &reported);
 }
 
-/* As put_report. An end that cannot be reported yet must not leave the child `running`. */
+/* Like put_report, but a child whose end cannot be reported yet is shown as `stopping`. */
 static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *status)
 {
     Brood__ChildStatus reported = *status;
@@ -555,8 +560,9 @@ static void put_recorded_report(struct agent *agent, const Brood__ChildStatus *s
     put_report(agent, &reported);
 }
 
-/* Each report is a write on every server, so it waits for what is about to follow: the outcome of
- * this start, or the other starts of a burst. The last of them find no backlog. */
+/* Each report causes a write on every server. A report therefore waits briefly for the result of
+ * this start, or for the other starts of a burst. The last starts of a burst see no backlog and do
+ * not wait. */
 static uint64_t report_wait_ms(const struct agent *agent, const Brood__ChildStatus *status)
 {
     bool starting = status->state == BROOD__CHILD_STATE__STARTING;
@@ -665,7 +671,8 @@ void agent_feed(struct agent *agent, const struct supervisor_event *event)
 
 static void finish_turn(struct agent *agent)
 {
-    /* Only as fast as the warden reads them, so that no stop or restart waits behind a burst. */
+    /* Send starts only as fast as the warden reads them, so that no stop or restart waits behind a
+     * burst. */
     bool filling = agent->in_burst && agent->queued_starts.length < BATCH_STARTS;
     if (has_batch(agent) && !filling && clock_boot_ms() >= agent->next_batch_ms &&
         !warden_link_is_behind(agent->link))
@@ -677,7 +684,7 @@ static void finish_turn(struct agent *agent)
     deadline_set(&agent->timer, due_ms);
 }
 
-/* ---------------------------------------------------------------- the whole */
+/* ---------------------------------------------------------------- all children */
 
 static void report_one(const struct supervisor_child_view *view, void *data)
 {
@@ -753,7 +760,7 @@ void agent_on_registered(const Brood__AgentRegistered *response, void *data)
         const Brood__LiveChild *killed = response->kill[i];
         if (killed->name != NULL &&
             !supervisor_is_alive(agent->supervisor, killed->name, killed->epoch))
-            report_unwanted(agent, killed->name, killed->epoch, true); /* it was, a moment ago */
+            report_unwanted(agent, killed->name, killed->epoch, true); /* it has just exited */
     }
 }
 

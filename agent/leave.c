@@ -1,9 +1,10 @@
-/* leave.c — a node's clean leave: announce it, so that the children leave discovery; stop them;
- * give the lease up; report that to the servers; and let the warden exit. */
+/* leave.c — a node's clean leave. The agent announces the leave, so that the children are removed
+ * from discovery. It then stops them, releases the lease, reports to the servers, and lets the
+ * warden exit. */
 #include "agent/agent_internal.h"
 #include "base/clock.h"
 
-#define ANNOUNCE_MS 1000 /* the longest that the stops wait for a server */
+#define ANNOUNCE_MS 1000 /* how long the stops wait for a server at most */
 #define REPORT_MS 3000   /* for the last report to reach a server */
 #define FLUSH_MS 50      /* for the last message to reach the warden */
 

@@ -1,4 +1,4 @@
-/* loop_thread.h — a libuv loop that a thread of its own runs. */
+/* loop_thread.h — a libuv loop that runs in a dedicated thread. */
 #ifndef BROOD_AGENT_LOOP_THREAD_H
 #define BROOD_AGENT_LOOP_THREAD_H
 
@@ -7,12 +7,13 @@
 #include <uv.h>
 
 struct loop_thread;
-/* Not running yet: the caller opens handles on its loop before that. */
+/* The loop does not run yet, so the caller can open handles on it. */
 struct loop_thread *loop_thread_new(void);
 uv_loop_t *loop_thread_loop(struct loop_thread *thread);
-/* From now on the loop is the thread's. */
+/* Starts the thread, which owns the loop from now on. */
 bool loop_thread_run(struct loop_thread *thread, GError **error);
-/* Waits until no handle of the loop is left, whether it was run or not. */
+/* Waits until all handles of the loop are closed, whether or not the thread was started, and frees
+ * `thread`. */
 void loop_thread_join(struct loop_thread *thread);
 
 #endif

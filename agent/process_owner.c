@@ -46,13 +46,13 @@ static bool has_by_cgroup(const struct process_owner *owner, pid_t pid)
     return false;
 }
 
-/* 0: it is gone, or has none that can be seen. */
+/* Returns 0 if the process has exited or its parent is not visible. */
 static pid_t parent_of(pid_t pid)
 {
     g_autofree char *file = g_strdup_printf("/proc/%d/stat", (int)pid);
     g_autofree char *text = NULL;
     if (!g_file_get_contents(file, &text, NULL, NULL)) return 0;
-    const char *name_end = strrchr(text, ')'); /* a name may have anything in it */
+    const char *name_end = strrchr(text, ')'); /* the name may contain any character */
     int parent = 0;
     return name_end != NULL && sscanf(name_end, ") %*c %d", &parent) == 1 ? parent : 0;
 }

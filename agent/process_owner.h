@@ -9,7 +9,7 @@
 #include <sys/types.h>
 
 struct process_owner {
-    const char *cgroup; /* where the children's cgroups are made; NULL: there are none */
+    const char *cgroup; /* parent of the children's cgroups; NULL: no cgroups */
     const char *prefix; /* of its cgroup's name: see WARDEN_FENCED_PREFIX */
     const char *name;
     uint64_t epoch;
@@ -17,12 +17,12 @@ struct process_owner {
     pid_t pid; /* of its main process */
 };
 
-/* Is `pid` a process of this very start of the child? False when it is gone already. */
+/* Whether `pid` belongs to this particular start of the child. False if it has already exited. */
 bool process_owner_has(const struct process_owner *owner, pid_t pid);
-/* All processes of it that can be found now: pid_t, for g_array_unref. Without cgroups those that
- * have begun a session of their own are left out. */
+/* Returns the pid_t of all the child's current processes, for g_array_unref. Without cgroups,
+ * processes that have started their own session are omitted. */
 GArray *process_owner_pids(const struct process_owner *owner);
-/* Is `path` (of a line "0::PATH" of /proc/PID/cgroup) its cgroup, or inside of that? */
+/* Whether `path` (from a line "0::PATH" of /proc/PID/cgroup) is the child's cgroup or below it. */
 bool process_owner_has_cgroup(const struct process_owner *owner, const char *path);
 /* The directory of its cgroup, newly allocated; NULL where there are none. */
 char *process_owner_cgroup(const struct process_owner *owner);

@@ -1,4 +1,5 @@
-/* reload_check.c — tries what a new agent needs, while the running one still has the node. */
+/* reload_check.c — tests everything that a new agent needs, while the old agent is still running.
+ */
 #include "agent/agent_internal.h"
 #include "agent/session/request_slot.h"
 #include "agent/start/runner_order.h"
@@ -18,8 +19,8 @@
 #define REQUEST_TIMEOUT_MS 2000
 #define SERVERS_MS 5000 /* for an election, and to get past servers that do not respond */
 
-/* An agent runs on a full disk, so a failed write is no reason to refuse. On a stalled disk the
- * write hangs, as the new agent would, and the warden gives up. */
+/* An agent can run on a full disk, so a failed write does not fail the check. On a stalled disk the
+ * write hangs, as the new agent would, and the warden times out. */
 static bool check_directory(const char *directory, GError **error)
 {
     g_autofree char *probe = g_build_filename(directory, "reload.probe", NULL);
@@ -33,7 +34,8 @@ static bool check_directory(const char *directory, GError **error)
     return true;
 }
 
-/* The machine may have lost the address. The port is the running agent's, so any other will do. */
+/* The machine may no longer have the address. The running agent holds the port, so any port is used
+ * for the test. */
 static bool check_address(const char *http, GError **error)
 {
     const char *port = http != NULL ? strrchr(http, ':') : NULL;
@@ -46,7 +48,7 @@ static bool check_address(const char *http, GError **error)
     return true;
 }
 
-/* Runs it without arguments, which also shows that its libraries load. It is then to exit with
+/* Runs the program without arguments, which also shows that its libraries load. It must exit with
  * `usage_code`. */
 static bool check_program(const char *path, int usage_code, GError **error)
 {

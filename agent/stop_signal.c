@@ -39,7 +39,7 @@ static void listen_to(void (*handler)(int, siginfo_t *, void *))
         action.sa_sigaction = handler;
         action.sa_flags |= SA_SIGINFO;
     } else {
-        action.sa_handler = SIG_IGN; /* it is ending already */
+        action.sa_handler = SIG_IGN; /* the agent is already exiting */
     }
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);

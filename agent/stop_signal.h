@@ -1,12 +1,13 @@
-/* stop_signal.h — SIGTERM and SIGINT, and whether the warden sent them, which libuv does not
- * report. One in a process. */
+/* stop_signal.h — receives SIGTERM and SIGINT and detects whether the warden sent them, which libuv
+ * does not report. Only one instance per process. */
 #ifndef BROOD_AGENT_STOP_SIGNAL_H
 #define BROOD_AGENT_STOP_SIGNAL_H
 
 #include <stdbool.h>
 #include <uv.h>
 
-/* Called in the loop. The warden's signal means leave; anyone else's ends only this process. */
+/* Called in the loop. A signal from the warden requests a leave; any other terminates only this
+ * process. */
 typedef void stop_signal_function(bool from_warden, void *data);
 void stop_signal_open(uv_loop_t *loop, stop_signal_function *received, void *data);
 void stop_signal_close(void);

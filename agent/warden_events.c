@@ -141,7 +141,7 @@ void agent_on_cleaned(const struct supervisor_event *event, void *data)
     if (!warden_link_forget(agent->link, &process, &error))
         g_warning("cannot acknowledge the exit to the warden name=%s error=%s", event->name,
                   error->message);
-    /* If a start waits, the supervisor has dealt with this end already, or never knew of it. */
+    /* If a start is waiting, the supervisor has already handled this exit or never knew of it. */
     if (!agent_resume_start(agent, event->name)) agent_feed(agent, event);
     logs_notify(agent->logs, event->name);
     if (agent->leaving) agent_leave_check(agent);
@@ -343,7 +343,7 @@ const struct warden_link_hooks agent_warden_hooks = {
     .lost = on_lost,
 };
 
-/* ---------------------------------------------------------------- after its death */
+/* ---------------------------------------------------------------- after the warden's death */
 
 static bool kill_cgroup(const char *path)
 {

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define MESSAGES_PER_TURN 64 /* then the loop's other work has its turn */
+#define MESSAGES_PER_TURN 64 /* so that other work is not delayed */
 /* Keep the socket's buffer small, so that a lease message does not wait behind many slow starts.
  * The kernel doubles this, and reports the socket writable while at most a quarter of that is
  * unread. The largest message must fit. */
@@ -21,11 +21,11 @@ struct warden_link {
     uv_poll_t poll;
     int socket;
     struct warden_link_hooks hooks;
-    /* What the socket did not take yet, or NULL: a size_t and a message, again and again. Messages
-     * of their own would leave a hole in the heap beside each child of a burst. */
+    /* The unsent messages, each preceded by its size_t length, or NULL. Separate allocations would
+     * fragment the heap between the children of a burst. */
     GString *waiting;
-    size_t sent; /* bytes at its front that are done with */
-    int watched; /* events; libuv makes two system calls even to watch the same again */
+    size_t sent; /* bytes at the front that were already sent */
+    int watched; /* current events; watching them again would cost two system calls */
     bool lost, closing;
     uint8_t buffer[4096] __attribute__((aligned(8))); /* no message of the warden is larger */
 };
@@ -83,7 +83,7 @@ static bool set_nonblocking(int descriptor)
     return ioctl(descriptor, FIONBIO, &(int){1}) == 0;
 }
 
-/* Makes two open non-blocking descriptors of what has come, or none at all. */
+/* Ensures that `output` holds two open non-blocking descriptors, or closes both. */
 static void complete_output(int output[2])
 {
     for (size_t i = 0; i < 2; i++) {
@@ -132,7 +132,7 @@ static void dispatch_notify(struct warden_link *link, const void *message, int *
     else g_warning("no file descriptor for a child's notify socket: %s", g_strerror(errno));
 }
 
-/* Hands `descriptors` on with the kinds that have them, and closes them with the others. */
+/* Passes `descriptors` to the hook if this kind of message has any, and otherwise closes them. */
 static void dispatch(struct warden_link *link, const void *message,
                      int descriptors[static DESCRIPTORS_MAX])
 {
@@ -202,7 +202,7 @@ static enum sent send_bytes(struct warden_link *link, const void *message, size_
     if (send(link->socket, message, size, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return SENT;
     if (errno == EAGAIN || errno == EINTR || errno == ENOBUFS || errno == ENOMEM)
         return SENT_NOT_YET;
-    return SENT_NEVER; /* the end of the socket will be read, and `lost` be called, in the loop */
+    return SENT_NEVER; /* the loop will read EOF and call `lost` */
 }
 
 static bool has_room(const struct warden_link *link)
@@ -235,7 +235,8 @@ static bool send_message(struct warden_link *link, const void *message, size_t s
 {
     if (link->lost || link->closing)
         return error_set(error, ERROR_DISCONNECTED, "the warden has exited");
-    /* A thousand starts come in one turn of the loop. The warden need not wait for its end. */
+    /* One loop iteration may queue a thousand starts. Send them without waiting for it to finish.
+     */
     if (!urgent) send_waiting(link);
     if (urgent || (link->waiting == NULL && has_room(link))) {
         switch (send_bytes(link, message, size)) {
@@ -279,7 +280,7 @@ bool warden_link_is_behind(const struct warden_link *link)
 bool warden_link_is_read(const struct warden_link *link)
 {
     int unread = 0;
-    ioctl(link->socket, SIOCOUTQ, &unread); /* a kernel without it must not keep a node out */
+    ioctl(link->socket, SIOCOUTQ, &unread); /* if unsupported, assume that all was read */
     return link->waiting == NULL && unread == 0;
 }
 

@@ -34,7 +34,7 @@ struct warden_link_hooks {
  * large, has too many arguments, variables or groups, or has a bad name. */
 
 struct warden_link;
-/* Takes `fd` over, also when it fails. */
+/* Takes ownership of `fd`, even on failure. */
 struct warden_link *warden_link_open(uv_loop_t *loop, int fd, const struct warden_link_hooks *hooks,
                                      GError **error);
 /* Closes the socket; the link is freed by the loop's next turn. Accepts NULL. */
@@ -49,9 +49,9 @@ struct launch_order {
     char *directory;     /* NULL: "/" */
     uint32_t cleanup_ms; /* not 0: it starts a runner; see WARDEN_START_RUNNER */
 };
-/* While the socket is full these queue, in order. A lease goes first, so that a warden that is busy
- * with starts does not fence. False with an error if the message is too large or the warden is
- * gone. */
+/* While the socket is full, these messages are queued in order. A lease skips the queue, so that a
+ * warden that is busy with starts does not fence. They return false with an error if the message is
+ * too large or the warden has exited. */
 bool warden_link_start(struct warden_link *link, const struct launch_order *order, GError **error);
 bool warden_link_signal(struct warden_link *link, const struct warden_identity *identity,
                         int signal, GError **error);
@@ -64,15 +64,14 @@ bool warden_link_extend(struct warden_link *link, const struct warden_identity *
                         int64_t kill_after_ms, GError **error);
 /* Gives a new warden the lease of the previous one, ahead of any start. */
 bool warden_link_lease(struct warden_link *link, const struct warden_lease *lease, GError **error);
-/* The end of this child has been dealt with (reported and accepted): the next agent need not
- * receive it. Without this the warden sends it to each new agent until the name is started again.
- */
+/* Tells the warden that this child's exit has been handled (reported and accepted). Otherwise the
+ * warden sends the exit to each new agent until the name is started again. */
 bool warden_link_forget(struct warden_link *link, const struct warden_identity *identity,
                         GError **error);
-/* During a leave: the last stop is sent in `delay_ms`, so the warden must not step in before. */
+/* During a leave: the last stop will be sent in `delay_ms`, and the warden must wait until then. */
 bool warden_link_delay_leave(struct warden_link *link, uint32_t delay_ms, GError **error);
 bool warden_link_shutdown(struct warden_link *link, GError **error);
-/* The agent has opened all that it needs. */
+/* Tells the warden that the agent has started successfully. */
 bool warden_link_serving(struct warden_link *link, GError **error);
 /* Whether messages wait because the warden has a dozen or more still to read. */
 bool warden_link_is_behind(const struct warden_link *link);
@@ -82,9 +81,10 @@ bool warden_link_is_read(const struct warden_link *link);
 /* For the renewer's thread, over WARDEN_LEASE_FD. Never blocks: if the socket is full the message
  * is dropped, the result is false, and the next renewal replaces it. */
 bool warden_send_lease(int socket, const struct warden_lease *lease);
-/* That lease was the first grant of a session, which completes a reload. */
+/* Tells the warden that the last lease was the first grant of a session, which completes a reload.
+ */
 void warden_send_granted(int socket);
-/* Whether the warden has read all of those. It may not have acted on the last one yet. */
+/* Whether the warden has read all lease messages. It may not have acted on the last one yet. */
 bool warden_has_read_lease(int socket);
 /* Asks the warden to kill and restart this agent, whose main loop hangs. */
 void warden_send_hanging(int socket);

@@ -9,10 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Its own pools: the threads of libuv's are few, and starts wait for them. Three, so that slow URLs
- * hold up neither blobs nor the work on the disk. */
+/* The cache has its own thread pools, because libuv's pool is small and starts depend on it. There
+ * are three, so that slow URLs delay neither blob downloads nor disk work. */
 enum pool { POOL_DISK, POOL_BLOBS, POOL_URLS, POOLS };
-#define THREADS 8 /* of each, at most */
+#define THREADS 8 /* maximum per pool */
 
 enum job_kind { JOB_STAT, JOB_FETCH, JOB_REMOVE, JOB_MEASURE };
 
@@ -22,19 +22,19 @@ struct job {
     char *folder;                 /* "" for JOB_MEASURE */
     struct artifact_order *order; /* of JOB_FETCH */
     atomic_bool cancelled;
-    bool present; /* the folder, afterwards */
+    bool present; /* the directory exists after the job */
     GError *error;
-    GQueue waits; /* for the folder; the loop's alone */
+    GQueue waits; /* struct artifact_wait; loop thread only */
 };
 
 struct artifact_wait {
     struct job *job;
-    struct artifact_order *order; /* NULL: it is the job's */
+    struct artifact_order *order; /* NULL: the job owns it */
     artifact_fetched *done;
     void *data;
 };
 
-/* A folder on the disk, or what was left of making or removing it. */
+/* A directory on disk, or the remains of an interrupted installation or removal. */
 struct entry {
     char *folder;
     uint64_t bytes;
@@ -46,11 +46,11 @@ struct artifact_cache {
     char *path;
     struct job_pool *pools[POOLS];
     atomic_bool closing;
-    GHashTable *jobs;    /* folder → the one job that works on it */
-    GHashTable *present; /* the folders that their last job has found or made */
-    GHashTable *entries; /* file name → struct entry; JOB_MEASURE's while there is one */
-    bool trim_again;     /* the disk has changed since that job began */
-    bool disk_full;      /* the next trim removes all that it may */
+    GHashTable *jobs;    /* directory → the single job working on it */
+    GHashTable *present; /* directories that their last job found or created */
+    GHashTable *entries; /* file name → struct entry; owned by a running JOB_MEASURE */
+    bool trim_again;     /* the disk changed during JOB_MEASURE */
+    bool disk_full;      /* the next trim removes every unused directory */
 };
 
 /* ---------------------------------------------------------------- in the threads */
@@ -66,7 +66,7 @@ static GHashTable *entries_new(void)
     return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, entry_free);
 }
 
-/* A whole folder does not change, so it is walked only once. */
+/* A complete directory never changes, so it is measured only once. */
 static void measure(struct artifact_cache *cache)
 {
     g_autoptr(GHashTable) before = cache->entries;
@@ -160,7 +160,8 @@ static struct job *job_begin(struct artifact_cache *cache, enum job_kind kind, c
     return job;
 }
 
-/* Whether the job's outcome is the wait's too. The same files may be requested from another URL. */
+/* Whether the job's result also applies to the wait, which may want the same files from another
+ * URL. */
 static bool job_serves(const struct job *job, const struct artifact_wait *wait)
 {
     if (job->kind != JOB_FETCH || job->cancelled) return false;
@@ -191,7 +192,7 @@ struct artifact_wait *artifact_cache_fetch(struct artifact_cache *cache,
         artifacts_folder((Brood__Artifact **)order->artifacts->pdata, order->artifacts->len);
     struct artifact_wait *wait = g_new(struct artifact_wait, 1);
     *wait = (struct artifact_wait){.order = order, .done = done, .data = data};
-    begin_stat(cache, folder); /* what is there must not wait behind downloads */
+    begin_stat(cache, folder); /* a cached directory must not wait behind downloads */
     enqueue(cache, folder, wait);
     return wait;
 }
@@ -212,7 +213,7 @@ bool artifact_cache_has(struct artifact_cache *cache, const char *folder)
     return g_hash_table_contains(cache->present, folder);
 }
 
-/* ---------------------------------------------------------------- the bound */
+/* ---------------------------------------------------------------- the size limit */
 
 void artifact_cache_trim(struct artifact_cache *cache)
 {
@@ -226,7 +227,8 @@ static int compare_ages(const void *a, const void *b)
     return (one->made_ns > other->made_ns) - (one->made_ns < other->made_ns);
 }
 
-/* Chosen here and not in a thread, so that no start can come to need a folder meanwhile. */
+/* Runs in the loop thread, so that no start can begin to need a directory while it is being
+ * selected for removal. */
 static void remove_oldest(struct artifact_cache *cache)
 {
     g_autoptr(GList) entries = g_list_sort(g_hash_table_get_values(cache->entries), compare_ages);
@@ -246,7 +248,8 @@ static void remove_oldest(struct artifact_cache *cache)
     }
 }
 
-/* ---------------------------------------------------------------- the whole */
+/* ---------------------------------------------------------------- completion, opening and closing
+ */
 
 static void job_finish(void *data, bool abandoned)
 {

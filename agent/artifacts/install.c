@@ -24,7 +24,7 @@ struct install {
     const struct artifact_order *order;
     const char *unpacker;
     const atomic_bool *cancelled;
-    const char *part, *root; /* FOLDER.part, and what in there becomes FOLDER */
+    const char *part, *root; /* DIRECTORY.part, and its subdirectory that becomes DIRECTORY */
 };
 
 /* `file` is where the artifact is downloaded to. */
@@ -38,7 +38,7 @@ void artifact_order_free(struct artifact_order *order)
     g_free(order);
 }
 
-/* The agent needs this disk for its records, without which it restarts no child. */
+/* Space to keep free: the agent cannot restart children unless it can write its records here. */
 static uint64_t reserve_bytes(const struct install *install)
 {
     struct statvfs disk;
@@ -140,8 +140,8 @@ static bool make_folder(const char *path, mode_t mode, GError **error)
            fail_errno(error, "create", path);
 }
 
-/* The agent writes below the root only after the links there were checked. The second adoption
- * gives their modes to the folders that it made. */
+/* The agent writes below the root only after the links there have been checked. The second
+ * tree_sanitize sets the modes of the directories that place_file has created. */
 static bool fill(const struct install *install, GError **error)
 {
     const char *root = install->root;
@@ -171,7 +171,7 @@ bool artifacts_uninstall(const char *path, GError **error)
 {
     g_autofree char *part = g_strconcat(path, ".part", NULL);
     g_autofree char *gone =
-        g_strconcat(path, ".gone", NULL); /* it loses its name while it is whole */
+        g_strconcat(path, ".gone", NULL); /* renamed first, so a partial one never has its name */
     return folder_remove(part, error) && folder_remove(gone, error) &&
            (rename(path, gone) == 0 || errno == ENOENT || fail_errno(error, "remove", path)) &&
            folder_remove(gone, error);

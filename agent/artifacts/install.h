@@ -1,8 +1,9 @@
-/* install.h — makes the folder of a list of artifacts, and removes it. Blocks; any thread, but one
- * at a time for each folder.
+/* install.h — creates and removes the directory for a list of artifacts. Blocks. Any thread, but
+ * only one at a time for each directory.
  *
- * All work is done in FOLDER.part, which only the agent may enter. So a folder that has its name is
- * whole, also after a power cut, and the next attempt goes on with the downloads of the last. */
+ * All work is done in DIRECTORY.part, which only the agent may enter. A directory with its final
+ * name is therefore complete, even after a power failure, and the next attempt resumes the
+ * downloads of the previous one. */
 #ifndef BROOD_AGENT_ARTIFACTS_INSTALL_H
 #define BROOD_AGENT_ARTIFACTS_INSTALL_H
 
@@ -12,17 +13,17 @@
 /* What to fetch, and from where. */
 struct artifact_order {
     GPtrArray *artifacts; /* Brood__Artifact */
-    char **blob_urls;     /* one for each server, to which a sum is appended; NULL-terminated */
+    char **blob_urls;     /* one per server, to append a checksum to; NULL-terminated */
     struct download_credentials credentials;
 };
 /* Frees the order and all that it points at, except the credentials. */
 void artifact_order_free(struct artifact_order *order);
 
-/* Makes the folder at `path`. `unpacker` is the path of brood-unpack.
- * The errors are those of download_run, also for an archive that is refused. */
+/* Creates the directory at `path`. `unpacker` is the path of brood-unpack. Uses the error codes of
+ * download_run, also for a rejected archive. */
 bool artifacts_install(const struct artifact_order *order, const char *path, const char *unpacker,
                        const atomic_bool *cancelled, GError **error);
-/* Removes it, and what an attempt has left. */
+/* Removes the directory and the remains of any incomplete attempt. */
 bool artifacts_uninstall(const char *path, GError **error);
 
 #endif

@@ -6,7 +6,7 @@
 
 #define RETRY_FIRST_MS 2000
 #define RETRY_LAST_MS 300000
-/* Between two epochs a child is not known here, but needs its folders again soon. */
+/* Between two epochs the agent forgets a child, but will soon need its directories again. */
 #define LINGER_MS 60000
 #define NEVER UINT64_MAX
 
@@ -15,13 +15,13 @@ struct need {
     char *name;
     GHashTable *folders;
     bool gone;       /* the agent has forgotten the child */
-    uint64_t due_ms; /* when to fetch; if it is gone, when to give up its folders */
+    uint64_t due_ms; /* when to fetch; if `gone`, when to release the directories */
 
     uint64_t fetch_index; /* of its assignment */
     struct artifact_wait *wait;
     bool tried;
     char *error_text;  /* of the last attempt */
-    uint64_t retry_ms; /* the wait after that */
+    uint64_t retry_ms; /* delay before the next attempt */
 };
 
 struct artifact_needs {
@@ -93,7 +93,7 @@ static void on_prefetched(const GError *error, void *data)
     if (changed) need->needs->hooks.prefetched(need->name, need->needs->hooks.data);
 }
 
-/* Returns whether the need is over. */
+/* Returns whether the entry should be removed. */
 static gboolean do_if_due(gpointer name, gpointer value, gpointer needs)
 {
     struct need *need = value;

@@ -1,6 +1,7 @@
-/* needs.h — follows the assignments: which artifact folders each child needs or may return to, and
- * the prefetch for its next generation (raft_fsm/commands/prefetch.c). Nothing is kept on disk: the
- * next agent finds the same assignments and the same folders. Loop thread only. */
+/* needs.h — tracks, from the assignments, which artifact directories each child needs or may roll
+ * back to, and prefetches the artifacts of its next generation (raft_fsm/commands/prefetch.c).
+ * Nothing is stored on disk: the next agent finds the same assignments and directories. Loop thread
+ * only. */
 #ifndef BROOD_AGENT_ARTIFACTS_NEEDS_H
 #define BROOD_AGENT_ARTIFACTS_NEEDS_H
 
@@ -10,7 +11,7 @@
 
 struct artifact_needs_hooks {
     void *data;
-    /* The value for artifact_order.blob_urls, which takes it over. */
+    /* Returns the value for artifact_order.blob_urls; the caller takes ownership. */
     char **(*blob_urls)(void *data);
     /* The result of this child's prefetch has changed. Called from the loop. */
     void (*prefetched)(const char *name, void *data);
@@ -27,7 +28,8 @@ void artifact_needs_close(struct artifact_needs *needs);
 
 /* Call it when the child's assignment is new, has changed, or is gone. */
 void artifact_needs_update(struct artifact_needs *needs, const char *name);
-/* Before a start: NULL if the child's files are there, else the result of artifact_cache_fetch. */
+/* Call before a start. Returns NULL if the child's artifacts are installed, otherwise the result of
+ * artifact_cache_fetch. */
 struct artifact_wait *artifact_needs_await(struct artifact_needs *needs,
                                            const Brood__ChildSpec *spec, artifact_fetched *done,
                                            void *data);

@@ -9,14 +9,14 @@
 
 #define OPEN_FOLDERS 16
 
-/* nftw passes nothing of the caller's. */
+/* nftw has no argument for user data. */
 static _Thread_local struct {
     const char *root;
     GError **error;
     uint64_t bytes;
 } walking;
 
-/* Returns 0 to go on, or 1 with an error. */
+/* Returns 0 to continue, or 1 after setting the error. */
 typedef int visitor(const char *path, const struct stat *status, int kind, struct FTW *place);
 
 static bool walk(const char *root, visitor *visit, GError **error)
@@ -83,7 +83,7 @@ static int finish_sync(const char *path, const struct stat *status, int kind, st
     return result;
 }
 
-/* In two rounds, so that one commit of the journal serves many files. */
+/* Two passes, so that one commit of the file system's journal covers many files. */
 bool tree_sync(const char *root, GError **error)
 {
     return walk(root, begin_sync, error) && walk(root, finish_sync, error);

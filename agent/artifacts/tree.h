@@ -1,4 +1,4 @@
-/* tree.h — walks over a folder and all below it, following no link. Blocks; any thread. */
+/* tree.h — recursive operations on a directory that never follow links. Blocks; any thread. */
 #ifndef BROOD_AGENT_ARTIFACTS_TREE_H
 #define BROOD_AGENT_ARTIFACTS_TREE_H
 
@@ -6,12 +6,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Makes the output of brood-unpack safe to use: all of it becomes this user's, with mode 0755 or
- * 0644. Fails with ERROR_INVALID for a special file, or a link that leads out of `root`. */
+/* Makes the output of brood-unpack safe to use: every file is given to the agent's user, with mode
+ * 0755 or 0644. Fails with ERROR_INVALID for a special file or a link that points outside `root`.
+ */
 bool tree_sanitize(const char *root, GError **error);
-/* Makes all of it durable. */
+/* Syncs all files and directories to disk. */
 bool tree_sync(const char *root, GError **error);
-/* The room that it takes on the disk, as far as it can be read. */
+/* Returns the disk usage in bytes, ignoring entries that cannot be read. */
 uint64_t tree_bytes(const char *root);
 
 #endif

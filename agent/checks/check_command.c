@@ -34,7 +34,7 @@ struct check_command {
     int pidfd, output_fd;
     uint64_t limit_ms, end_ms;
     bool over;
-    char *program, *cgroup; /* its own; NULL: there are none */
+    char *program, *cgroup; /* the command's own cgroup; NULL: no cgroups */
     struct last_words words;
     void (*done)(bool good, const char *why, void *data);
     void *data;
@@ -230,7 +230,7 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
     if (start->set_user && fchown(STDERR_FILENO, start->uid, start->gid) != 0 && errno != EPERM)
         exit_with_error("cannot change the owner of the output pipe");
     for (int number = 1; number < NSIG; number++)
-        signal(number, SIG_DFL); /* exec would keep those that the agent ignores */
+        signal(number, SIG_DFL); /* ignored signals would stay ignored after exec */
     if (!spawn_become(start, directory, parent, &step)) exit_with_error(steps[step]);
     spawn_exec(order->arguments, order->variables);
     exit_with_error("cannot execute the command");

@@ -1,5 +1,5 @@
-/* check_command.h — runs a check's command, for a limited time, with the child's environment, user,
- * directory and limits. All that the command starts ends with it. Loop thread only. */
+/* check_command.h — runs a check's command with a timeout and with the child's environment, user,
+ * directory and limits. Its subprocesses are killed when it exits. Loop thread only. */
 #ifndef BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 #define BROOD_AGENT_CHECKS_CHECK_COMMAND_H
 
@@ -9,10 +9,10 @@
 #include <uv.h>
 
 struct check_command;
-/* `order` is borrowed for the call; `program` names the command in `why`. `cgroup` is the directory
- * of the child's cgroup. On a node without cgroups it is NULL, and `order` must start a runner.
- * `done` is called once, from the loop, soon after `limit_ms` at the latest; `why` is "" when
- * it exited with 0, and else ends with the last line that it wrote. */
+/* `order` is borrowed for the call. `program` is the command's name in `why`. `cgroup` is the
+ * directory of the child's cgroup; on a node without cgroups it is NULL, and `order` must start a
+ * runner. `done` is called once, from the loop, at the latest shortly after `limit_ms`. `why` is ""
+ * after exit code 0, and otherwise ends with the command's last line of output. */
 struct check_command *check_command_begin(uv_loop_t *loop, const struct launch_order *order,
                                           const char *program, const char *cgroup,
                                           uint64_t limit_ms,

@@ -16,8 +16,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The most time for checks in one turn of the loop. Forking a command takes milliseconds; under
- * overload checks run less often, instead of delaying everything else. */
+/* The time limit for checks in one loop iteration. Forking a command takes milliseconds; under
+ * overload, checks run less often instead of delaying everything else. */
 #define TURN_MS 20
 /* libuv would run a timer that is due at once before it polls any socket. */
 #define PAUSE_MS 2
@@ -30,7 +30,7 @@ struct check_order {
     uv_loop_t *loop;
     uv_work_t work;
     struct launch *launch;
-    struct account_lookup *lookup; /* NULL: none is under way */
+    struct account_lookup *lookup; /* NULL: none is in progress */
     struct account account;        /* no name: the agent's own user */
     Brood__Assignment *assignment; /* the order borrows from it */
     Brood__ChildStatus *status;
@@ -66,7 +66,7 @@ static void order_prepare(uv_work_t *work)
                               order->weak);
 }
 
-/* NULL as long as it is not known. */
+/* Returns NULL while the order is being prepared, or if that failed. */
 static const struct launch_order *check_order_get(const struct check_order *order)
 {
     return order->is_done && order->is_good ? &order->order : NULL;
@@ -114,9 +114,9 @@ static Brood__Assignment *with_command(const Brood__Assignment *assignment, char
     return assignment_copy(&other);
 }
 
-/* The order is the child's, with `command` instead of its own and without its sockets. Borrows
- * `launch` and `accounts`, copies the rest. The loop calls `found` once, with an order that the
- * check_order owns, or with NULL and the reason. */
+/* Prepares the child's launch order, but with `command` instead of the child's command and without
+ * its sockets. Borrows `launch` and `accounts`, and copies the rest. The loop calls `found` once,
+ * either with an order that the check_order owns, or with NULL and the reason. */
 static struct check_order *
 check_order_begin(uv_loop_t *loop, struct launch *launch, struct job_pool *accounts,
                   const Brood__Assignment *assignment, const Brood__ChildStatus *status,
@@ -157,7 +157,7 @@ struct child_checks {
     struct child_checks_hooks hooks;
     struct deadline timer;
     GHashTable *subjects; /* name → struct subject, owned */
-    GTree *due;           /* those that have a deadline, soonest first */
+    GTree *due;           /* subjects with a deadline, earliest first */
     struct port_owners *owners;
     char *address; /* the node's own */
     char *cgroup;  /* NULL: there are none */
@@ -250,7 +250,7 @@ static void feed(struct child_checks *checks, const struct warden_identity *iden
 
 static void begin_probe(struct subject *subject);
 
-/* Carries out a verdict; the subject may be gone afterwards. */
+/* Carries out a verdict. This may free the subject. */
 static void carry_out(struct subject *subject, const struct check_decision *decision)
 {
     struct child_checks *checks = subject->checks;
@@ -309,7 +309,7 @@ static void apply_decision(struct subject *subject, const struct check_decision 
     run_due(checks, &identity);
 }
 
-/* The output of a child or its check becomes a reason, a status and an event. */
+/* Output of a child or its check ends up in reasons, statuses and events, so it must be masked. */
 static void mask_secrets(const struct subject *subject, char *text)
 {
     const struct child_checks *checks = subject->checks;

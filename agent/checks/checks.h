@@ -10,7 +10,7 @@
 struct child_checks_hooks {
     void *data;
     struct supervisor_watched (*watched)(const char *name, void *data);
-    /* What the checks find; from the loop, or from child_checks_drain. */
+    /* Receives the results of checks. Called from the loop or from child_checks_drain. */
     void (*feed)(const struct supervisor_event *event, void *data);
 };
 
@@ -23,16 +23,16 @@ void child_checks_close(struct child_checks *checks);
 
 /* The address at which others reach the node's children. */
 void child_checks_set_address(struct child_checks *checks, const char *address);
-/* Where the children's cgroups are; NULL: there are none. `fenced_prefix` is the static result of
- * warden_fenced_prefix. */
+/* Sets the parent directory of the children's cgroups; NULL if there are no cgroups.
+ * `fenced_prefix` is the static result of warden_fenced_prefix. */
 void child_checks_set_cgroup(struct child_checks *checks, const char *path,
                              const char *fenced_prefix);
-/* EFFECT_CHECK: what is to be checked of this child has changed. */
+/* Carries out EFFECT_CHECK: the checks that apply to this child have changed. */
 void child_checks_update(struct child_checks *checks, const char *name);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);
-/* Feeds the last reports of a runner that has exited, at once. */
+/* Immediately feeds the final reports of a runner that has exited. */
 void child_checks_drain(struct child_checks *checks, const struct warden_identity *identity);
 
 #endif

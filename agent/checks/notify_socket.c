@@ -18,8 +18,8 @@ struct notify {
     void *data;
 };
 
-/* Peeks at the next datagram. Returns its size, or -1. `sender` is 0 when the
- * kernel does not say who it is. */
+/* Peeks at the next datagram. Returns its size, or -1. `sender` is 0 if the kernel does not
+ * identify the sender. */
 static ssize_t peek(const struct notify *notify, char *bytes, size_t size, pid_t *sender)
 {
     union {
@@ -57,7 +57,7 @@ static void deliver(const struct notify *notify, const char *bytes, size_t size)
     notify->on_notification(&message, notify->data);
 }
 
-/* False: nothing waits. */
+/* Returns false if no datagram is waiting or the socket is being closed. */
 static bool receive_one(struct notify *notify)
 {
     char bytes[NOTIFY_MESSAGE_SIZE_MAX];

@@ -15,7 +15,8 @@ struct notify;
 struct notify *
 notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
             void (*on_notification)(const struct notify_message *message, void *data), void *data);
-/* The owner's main process is a runner: what that sends is a report, borrowed for the call. */
+/* Declares that the owner's main process is a runner. Its datagrams are then passed to `on_report`,
+ * which borrows the report for the call. */
 void notify_expect_runner(struct notify *notify,
                           void (*on_report)(const Brood__RunnerReport *report, void *data));
 /* Handles the messages that are already in the socket. */

@@ -58,8 +58,8 @@ static bool read_response(int diag, GArray *sockets)
     return got > 0;
 }
 
-/* The sockets that listen at the port. By sock_diag(7): /proc/net/tcp lists every connection too,
- * and takes milliseconds. */
+/* Returns the sockets that listen on the port. Uses sock_diag(7), because /proc/net/tcp also lists
+ * every connection and takes milliseconds to read. */
 static GArray *find_sockets(unsigned port)
 {
     static const int families[] = {AF_INET, AF_INET6};

@@ -12,11 +12,11 @@ enum listener {
     LISTENER_UNKNOWN, /* the port is redirected, or /proc hides the descriptors */
 };
 
-/* The inode of a socket that listens at the port, at whatever address; 0: none does. */
+/* Returns the inode of a socket that listens on the port at any address, or 0 if there is none. */
 unsigned long listener_socket(unsigned port);
 
-/* `address`: TCP over IPv4 or IPv6, of this machine, with its port. `inode`: of a socket that
- * listens there, unless the result is UNKNOWN. */
+/* `address` is a local IPv4 or IPv6 TCP address with its port. Unless the result is
+ * LISTENER_UNKNOWN, sets `inode` to that of a socket that listens there. */
 enum listener listener_of(const struct sockaddr_storage *address,
                           const struct process_owner *process_owner, unsigned long *inode);
 

@@ -22,11 +22,11 @@ struct probe {
     char *path, *request;
     struct http_response response;
     unsigned status;       /* 0: not known yet */
-    size_t size;           /* of all that has come */
-    int refusal;           /* of the first address */
-    unsigned long foreign; /* the socket of another program that took the connection; 0: none did */
+    size_t size;           /* bytes received so far */
+    int refusal;           /* connect error at the first address */
+    unsigned long foreign; /* inode of another program's socket that accepted; 0: none */
     bool connected, in_grace;
-    bool reported; /* `done` was called, or is not to be; the rest may still be read */
+    bool reported; /* `done` was called or cancelled; reading may continue */
     bool over;     /* the handles are being closed */
     bool checks_owner;
     struct process_owner child;
@@ -183,7 +183,7 @@ static void fail_attempt(struct probe *probe, int failed)
     uv_close((uv_handle_t *)&probe->tcp, on_attempt_closed);
 }
 
-/* Did another program take the connection? */
+/* Did another program accept the connection? */
 static bool is_foreign(struct probe *probe)
 {
     struct sockaddr_storage address;
@@ -214,7 +214,7 @@ static void on_connected(uv_connect_t *connect, int failed)
     report(probe, true, "well");
 }
 
-/* False: there are no more. */
+/* Sets `address` for the current attempt. Returns false if no address is left to try. */
 static bool address_of(const struct probe *probe, struct sockaddr_storage *address)
 {
     int port = (int)probe->port;

@@ -22,11 +22,11 @@ struct probe_options {
 };
 
 struct probe;
-/* `options` is copied. `done` is called once, from the loop, within `limit_ms`; `why` is ""
- * when all is well. */
+/* `options` is copied. `done` is called once, from the loop, within `limit_ms`; `why` is "" on
+ * success. */
 struct probe *probe_begin(uv_loop_t *loop, const struct probe_options *options,
                           void (*done)(bool good, const char *why, void *data), void *data);
-/* `done` is not called any more. Not for one that has called it. Accepts NULL. */
+/* Prevents the call of `done`. Must not be used after `done` was called. Accepts NULL. */
 void probe_cancel(struct probe *probe);
 
 #endif

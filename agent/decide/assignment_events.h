@@ -1,5 +1,5 @@
-/* assignment_events.h — what the control plane wants vs. what the supervisor knows → events for it.
- * Pure. */
+/* assignment_events.h — compares the control plane's assignments with the supervisor's children,
+ * and produces the events that bring the supervisor up to date. Pure. */
 #ifndef BROOD_AGENT_DECIDE_ASSIGNMENT_EVENTS_H
 #define BROOD_AGENT_DECIDE_ASSIGNMENT_EVENTS_H
 
@@ -14,12 +14,12 @@ struct assignment_events {
 void assignment_events_open(struct assignment_events *batch);
 void assignment_events_close(struct assignment_events *batch);
 
-/* `whole`: the response holds all assignments of the node, so that what is not in it (or is there
- * with another epoch) is disowned. */
+/* `whole` means that the response holds all assignments of the node. Any child that is missing from
+ * it, or has another epoch in it, is then disowned. */
 void assignment_events_from_assignments(struct assignment_events *batch,
                                         const struct supervisor *supervisor,
                                         const Brood__Assignments *response, bool whole);
-/* Disowns the children that, by the response to a registration, run elsewhere now. */
+/* Disowns the children that now run elsewhere, according to the registration response. */
 void assignment_events_from_registration(struct assignment_events *batch,
                                          const Brood__AgentRegistered *response);
 

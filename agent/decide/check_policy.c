@@ -4,9 +4,9 @@
 #include <string.h>
 
 #define NEVER UINT64_MAX
-#define FIRST_WAIT_MS 20 /* between probes of a child that is not ready yet, longer each time */
+#define FIRST_WAIT_MS 20 /* between readiness probes; grows with each probe */
 #define LAST_WAIT_MS 1000
-#define EXPLAIN_MS 3000 /* an ordinary start is over by then, and costs no further report */
+#define EXPLAIN_MS 3000 /* a normal start is done by then and needs no extra report */
 #define READINESS_PROBE_MS 2000
 #define READINESS_COMMAND_MS 10000 /* Java and Erlang tools take seconds to start */
 /* A timer this late means that the agent or the machine was paused. That is not the child's
@@ -259,7 +259,7 @@ struct check_decision check_notified(struct check *check, const struct notify_me
         if (check->text_due_ms != NEVER) check->text_due_ms = now_ms;
         return (struct check_decision){.verdict = CHECK_PASSED};
     }
-    /* It is out of discovery from now on, so it must not stay in this state for ever. */
+    /* The child has left discovery, so the time that it may stay in this state is limited. */
     if (message->stopping && !check->stopping) {
         check->stopping = true;
         check->next_ms = NEVER;

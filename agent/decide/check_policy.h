@@ -1,7 +1,6 @@
-/* check_policy.h — when one process is checked, and what the results mean: it is ready, it was not
- * ready in time, it is not healthy any more.
- * Pure: callers bring results, notifications and the time in (CLOCK_BOOTTIME in milliseconds), and
- * carry out what check_due decides (checks.c, or a test). */
+/* check_policy.h — decides when a process is checked and what the results mean: ready, not ready in
+ * time, or unhealthy. Pure: the caller (checks.c or a test) supplies results, notifications and the
+ * time (CLOCK_BOOTTIME in milliseconds), and carries out the decisions of check_due. */
 #ifndef BROOD_AGENT_DECIDE_CHECK_POLICY_H
 #define BROOD_AGENT_DECIDE_CHECK_POLICY_H
 
@@ -30,15 +29,15 @@ struct check {
     uint64_t timeout_ms; /* timeout of readiness, or of the watchdog */
     uint64_t start_period_ms;
     uint32_t failures_max;
-    uint64_t next_ms;                /* of the next probe; UINT64_MAX: none, or one is under way */
-    uint64_t begun_ms;               /* the last probe */
-    uint64_t wait_ms;                /* READINESS: before the next one */
+    uint64_t next_ms;                /* of the next probe; UINT64_MAX: none, or one is running */
+    uint64_t begun_ms;               /* start of the last probe */
+    uint64_t wait_ms;                /* READINESS: delay before the next probe */
     uint64_t explain_ms;             /* READINESS: a failed probe is reported from then on */
     bool stopping;                   /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
     uint64_t limit_ms;               /* when timeout_ms ends; UINT64_MAX: never */
     uint64_t start_end_ms;           /* end of the start period; 0 after the first success */
-    uint32_t failed;                 /* probes in a row */
-    char last[CHECK_REASON_SIZE];    /* why the last one failed; "": none has */
+    uint32_t failed;                 /* consecutive failed probes */
+    char last[CHECK_REASON_SIZE];    /* error of the last probe; "": none */
     char text[NOTIFY_TEXT_SIZE + 1]; /* the newest status text */
     char reported[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
     uint64_t text_due_ms;                /* UINT64_MAX: nothing to report */
@@ -50,7 +49,7 @@ enum check_verdict {
     CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the result goes to check_probe_done */
     CHECK_PASSED,
     CHECK_FAILED,  /* with `failure` and `reason` */
-    CHECK_UNREADY, /* for some time now, because of `reason`; repeated at intervals */
+    CHECK_UNREADY, /* still not ready, because of `reason`; repeated periodically */
     CHECK_REPORT,  /* `text` is new */
 };
 struct check_decision {
@@ -61,15 +60,16 @@ struct check_decision {
 
 /* Starts in CHECK_QUIET. `reported`: the status text that was already reported, or NULL. */
 void check_open(struct check *check, const char *reported);
-/* It is in `phase` now, by `spec`. The same phase again goes on, with the spec's new details. The
- * process was started at `started_ms`; `seed` spreads the checks of many children. */
+/* Enters `phase` with the settings of `spec`. Entering the current phase again continues it with
+ * the new settings. The process was started at `started_ms`. `seed` spreads the checks of many
+ * children over time. */
 void check_enter(struct check *check, enum check_phase phase, const Brood__ChildSpec *spec,
                  uint64_t started_ms, uint64_t seed, uint64_t now_ms);
 
 /* What to do now. Call it again after PROBE and REPORT; call check_enter after FAILED and PASSED.
  */
 struct check_decision check_due(struct check *check, uint64_t now_ms);
-/* The probe has ended: successfully, or with `why`. */
+/* Reports the result of a probe. `why` describes a failure. */
 struct check_decision check_probe_done(struct check *check, bool good, const char *why,
                                        uint64_t now_ms);
 struct check_decision check_notified(struct check *check, const struct notify_message *message,

@@ -117,7 +117,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         add_port(variables, facts->ports[i]);
     guint given = variables->len;
     add(variables, "%s", PATH);
-    add(variables, "LANG=C.UTF-8"); /* without one much software takes text for ASCII */
+    add(variables, "LANG=C.UTF-8"); /* many programs assume ASCII otherwise */
     add(variables, "HOME=%s", facts->home);
     add(variables, "LOGNAME=%s", facts->user);
     add(variables, "USER=%s", facts->user);
@@ -133,7 +133,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         g_autofree char *value = secret_text(spec->secrets[i]->value);
         const Brood__StringEntry secret = {.key = spec->secrets[i]->key, .value = value};
         if (facts->notify_socket != NULL && is_of_notify(secret.key)) continue;
-        add_own(variables, 0, &secret); /* 0: nothing in it is replaced */
+        add_own(variables, 0, &secret); /* 0: no substitution */
     }
     g_ptr_array_add(variables, NULL);
     return (char **)g_ptr_array_free(variables, FALSE);

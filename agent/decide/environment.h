@@ -10,20 +10,21 @@
 struct environment_facts {
     const char *node;
     const char *data_dir;  /* the child's own */
-    const char *artifacts; /* their folder; NULL: it has none */
+    const char *artifacts; /* their directory; NULL: no artifacts */
     uint64_t generation, epoch;
     uint32_t incarnation;
     uint64_t due_at_ms;             /* since 1970; 0: no schedule has started it */
-    Brood__PortEntry *const *ports; /* as chosen: no zero among them */
+    Brood__PortEntry *const *ports; /* the allocated ports; none is 0 */
     size_t port_count;
-    const char *user, *home, *shell; /* of whom it runs as */
+    const char *user, *home, *shell; /* of the user that the child runs as */
     const char *notify_socket;       /* NULL: it has none */
     uint64_t watchdog_usec;          /* 0: it has no watchdog */
 };
 
-/* BROOD_…, PATH, LANG, HOME, USER, LOGNAME, SHELL and the spec's own variables (in which ${BROOD_…}
- * is replaced; they win, but cannot change a BROOD_… one), its secrets, which must be plain, and
- * nothing else. A NULL-terminated vector of "NAME=value" for g_strfreev. */
+/* Returns the child's complete environment: BROOD_…, PATH, LANG, HOME, USER, LOGNAME, SHELL, the
+ * spec's variables and its secrets, which must be decrypted. ${BROOD_…} is substituted in the
+ * spec's variables, and they override all others except BROOD_…. The result is a NULL-terminated
+ * vector of "NAME=value", for g_strfreev. */
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts);
 
 /* Whether only brood sets this variable. */
@@ -32,8 +33,8 @@ bool environment_is_reserved(const char *name);
 /* The working directory, with ${BROOD_…} replaced. For g_free; NULL if there is none. */
 char *environment_directory(const Brood__ChildSpec *spec, char *const *variables);
 
-/* The command with ${BROOD_…} replaced by what `variables` say; one that is not among them stays
- * as it is. A NULL-terminated vector for g_strfreev. */
+/* Returns the command with each ${BROOD_…} replaced by its value in `variables`. Unknown variables
+ * are left unchanged. The result is a NULL-terminated vector, for g_strfreev. */
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables);
 
 #endif

@@ -88,7 +88,7 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
     if (exit->last_words == NULL || exit->last_words[0] == '\0' || !is_own_doing(exit->signal))
         return g_string_free(text, FALSE);
     g_string_append_printf(text, ": %s", exit->last_words);
-    /* As env and bash show a carriage return at the end of a name. */
+    /* This is how env and bash print a carriage return at the end of a name. */
     if (strstr(exit->last_words, "\\r'") != NULL || strstr(exit->last_words, "\\r’") != NULL)
         g_string_append(text, " (the script has Windows line endings)");
     return g_string_free(text, FALSE);

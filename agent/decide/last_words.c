@@ -6,7 +6,7 @@
 /* An exception that is followed by more ordinary lines than this did not end the program. */
 #define LATER_MAX 10
 
-/* What runtimes write around a trace: it says nothing about what is wrong. */
+/* Lines that runtimes print around a stack trace, and that do not describe the error. */
 static const char *const surroundings[] = {
     "Stack trace:",                      /* PHP */
     "stack backtrace:",                  /* Rust */
@@ -21,7 +21,7 @@ static const char *const surroundings[] = {
     "/usr/bin/env: use -[v]S to pass ",  /* env, when it finds no program */
 };
 
-/* How a line begins that says why the program ends. */
+/* Prefixes of lines that report a fatal error. */
 static const char *const errors[] = {
     "Exception in thread ", /* Java */
     "panic: ",              /* Go */
@@ -100,7 +100,7 @@ static void parse_indented(struct last_words *words, const char *line)
     else if (words->last[0] == '\0') keep(words->last, text);
 }
 
-/* True: it is an ordinary line. */
+/* Returns true for an ordinary line. */
 static bool parse_line(struct last_words *words, const char *line)
 {
     if (line[strspn(line, " \t^~")] == '\0') { /* it points at code */

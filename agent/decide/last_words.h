@@ -8,11 +8,11 @@
 
 #define LAST_WORDS_BYTES 256 /* longer lines are cut */
 
-/* What the next line is, by those before it. */
+/* The expected kind of the next line, judging by the previous lines. */
 enum words_next {
     WORDS_ANY,
-    WORDS_ERROR,     /* why it ends */
-    WORDS_CAUSE,     /* … and what that came from */
+    WORDS_ERROR,     /* the fatal error */
+    WORDS_CAUSE,     /* the cause of that error */
     WORDS_GOROUTINE, /* of Go's trace, which ends with an empty line */
 };
 
@@ -20,16 +20,17 @@ enum words_next {
 struct last_words {
     enum words_next next;
     size_t size;                  /* of `line` */
-    char line[LAST_WORDS_BYTES];  /* that is being written */
-    char last[LAST_WORDS_BYTES];  /* that is no part of a trace */
+    char line[LAST_WORDS_BYTES];  /* the incomplete current line */
+    char last[LAST_WORDS_BYTES];  /* the last line that is not part of a trace */
     char error[LAST_WORDS_BYTES]; /* the line in which a runtime reported why it ends, or empty */
     char cause[LAST_WORDS_BYTES];
     unsigned later; /* ordinary lines since `error` */
     bool follows;   /* the previous line was an ordinary one */
 };
 void last_words_add(struct last_words *words, const char *bytes, size_t size);
-/* The exception with which it seems to have ended, and its cause; without one the last line that is
- * not blank. Without control characters, in valid UTF-8. For g_free; NULL: there is none. */
+/* Returns the exception that appears to have terminated the process, with its cause, or else the
+ * last non-blank line. The result is valid UTF-8 without control characters. For g_free; NULL if
+ * there is no such line. */
 char *last_words_line(const struct last_words *words);
 
 #endif

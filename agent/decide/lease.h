@@ -1,5 +1,5 @@
-/* lease.h — the node's lease: until when it runs, when to renew it, and what may be started under
- * it. Pure: times are CLOCK_BOOTTIME in milliseconds. A plain value. */
+/* lease.h — the node's lease: when it expires, when to renew it, and what may be started under it.
+ * Pure: times are CLOCK_BOOTTIME in milliseconds. A plain value. */
 #ifndef BROOD_AGENT_DECIDE_LEASE_H
 #define BROOD_AGENT_DECIDE_LEASE_H
 
@@ -18,8 +18,8 @@ struct lease {
     uint64_t max_outage_ms;
 };
 
-/* Takes the durations from new terms, and drops the lease that was held under the former ones. A
- * grant must follow at once. That is how a lease becomes shorter. */
+/* Applies the durations of new terms and drops the lease held under the previous terms. A grant
+ * must follow immediately. This is the only way to shorten a lease. */
 void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms);
 /* A witness renews every T/20 even in a large cluster, so that it notices an outage before the
  * other nodes need it. */
@@ -28,8 +28,8 @@ void lease_set_witness(struct lease *lease);
 /* A leader has granted `duration_ms` to the request that was sent at `sent_ms`. The end never moves
  * back. */
 void lease_granted(struct lease *lease, uint64_t sent_ms, uint64_t duration_ms);
-/* Enough witnesses have vouched for requests that were sent at `sent_ms` or later (0: none). That
- * extends only a lease that still runs, and not beyond the longest outage. Returns whether the end
+/* Records that enough witnesses have vouched for requests sent at `sent_ms` or later (0: none).
+ * This extends only an unexpired lease, and not beyond the maximum outage. Returns whether the end
  * moved. */
 bool lease_vouched(struct lease *lease, uint64_t sent_ms, uint64_t now_ms);
 
@@ -45,11 +45,11 @@ uint64_t lease_retry_ms(const struct lease *lease, uint64_t wait_ms);
 /* The age at which a lease is overdue: longer than an election takes, and early enough for
  * witnesses to extend it before any child is stopped. */
 uint64_t lease_overdue_ms(const struct lease *lease);
-/* From when the node asks the witnesses; UINT64_MAX if they could not extend the lease. */
+/* When the node starts asking the witnesses; UINT64_MAX if they could not extend the lease. */
 uint64_t lease_needs_witnesses_at_ms(const struct lease *lease);
-/* Whether this node vouches for others: only while it holds a lease, so that a lost node is known
- * not to vouch, and only while no leader renews it, so that a node that is cut off alone is fenced.
- */
+/* Whether this node may vouch for others. It must hold a lease, so that a lost node is known not to
+ * vouch. And no leader may be renewing that lease, so that a single partitioned node is still
+ * fenced. */
 bool lease_may_vouch(const struct lease *lease, uint64_t now_ms);
 
 /* False with less than K left. For a process that ends with the lease, also false once the warden
@@ -65,7 +65,8 @@ struct pulse {
 /* Counts a ping. Returns how long the loop has not responded. */
 uint64_t pulse_ping(struct pulse *pulse, uint64_t now_ms);
 void pulse_pong(struct pulse *pulse);
-/* Does the loop hang? That takes several unanswered pings, since time also passes in a suspend. */
+/* Whether the loop hangs. Several pings must be unanswered, because time also passes during a
+ * system suspend. */
 bool pulse_has_stopped(const struct pulse *pulse, uint64_t now_ms);
 
 #endif

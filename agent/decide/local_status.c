@@ -14,7 +14,7 @@ static Brood__LocalLease__State state_of(const struct local_status_input *input,
     const struct lease *lease = input->lease;
     if (input->terms == NULL) return STATE(NONE);
     if (now_ms >= lease->end_ms) return STATE(ENDED);
-    /* An agent that has inherited the lease can tell only by its length. */
+    /* An agent that inherited the lease can detect an extension only from the lease's length. */
     uint64_t longest_grant_ms = lease->duration_ms + (uint64_t)input->terms->maintenance_ms;
     bool extended = input->in_outage || lease->end_ms > lease->granted_ms + longest_grant_ms;
     return extended ? STATE(EXTENDED) : STATE(GRANTED);
@@ -46,7 +46,8 @@ static void describe_witnesses(Brood__LocalStatus *status, const struct local_st
         Brood__LocalWitness *witness = message_new(&brood__local_witness__descriptor);
         witness->name = g_strdup(lease_terms_witness(input->terms, slot)->name);
         witness->address = g_strdup(lease_terms_witness(input->terms, slot)->address);
-        /* In an outage a witness is asked often, and its silence must show before the fence. */
+        /* During an outage witnesses are queried often. An unresponsive witness must be visible
+         * before the node is fenced. */
         bool is_silent = known->sent_ms > known->reached_ms + 2 * lease_overdue_ms(input->lease) &&
                          now_ms >= input->lease->granted_ms + 2 * lease_overdue_ms(input->lease);
         MESSAGE_SET(witness, reachable, (unreachable & 1u << slot) == 0 && !is_silent);

@@ -4,10 +4,10 @@
 #include <glib.h>
 #include <string.h>
 
-/* A status in the queue. Packed it has a quarter of the size, and so has the hole that it leaves in
- * the heap, between the children that were started meanwhile. */
+/* A queued status. Packing reduces it to a quarter of its size, which also limits the heap
+ * fragmentation between the children that are started meanwhile. */
 struct waiting {
-    char *name; /* behind `packed` */
+    char *name; /* stored after `packed` */
     size_t size;
     bool shows_failed_check;
     uint8_t packed[];
@@ -16,7 +16,7 @@ struct waiting {
 struct reports {
     GQueue queue;         /* struct waiting, owned; the one that has waited longest first */
     GHashTable *by_name;  /* name → the link in `queue` of its newest status */
-    GHashTable *failures; /* name → the link of one before that, which says why a check failed */
+    GHashTable *failures; /* name → the link of an earlier status with a failed check */
     GPtrArray *under_way; /* Brood__ChildStatus, owned */
 };
 
@@ -59,7 +59,7 @@ static struct waiting *waiting_new(const Brood__ChildStatus *status)
     return waiting;
 }
 
-/* The newest of them is enough. */
+/* Only the newest failed check is kept. */
 static void keep_failure(struct reports *reports, GList *link)
 {
     const struct waiting *status = link->data;
@@ -87,7 +87,7 @@ void reports_put(struct reports *reports, const Brood__ChildStatus *status)
     }
     struct waiting *older = link->data;
     link->data = copy;
-    g_hash_table_replace(reports->by_name, copy->name, link); /* the key is the status's own */
+    g_hash_table_replace(reports->by_name, copy->name, link); /* the key points into the status */
     g_free(older);
 }
 
@@ -124,7 +124,7 @@ Brood__ChildStatus *const *reports_begin_batch(struct reports *reports, size_t *
 void reports_arrived(struct reports *reports,
                      void (*ended)(const Brood__ChildStatus *status, void *data), void *data)
 {
-    /* `ended` may put a new status: the batch must be over before. */
+    /* `ended` may queue a new status, so the batch must be finished first. */
     g_autoptr(GPtrArray) batch = reports->under_way;
     reports->under_way = g_ptr_array_new_with_free_func(message_free);
     for (guint i = 0; i < batch->len; i++) {

@@ -1,6 +1,6 @@
-/* reports.h — which statuses the control plane has not seen yet, in batches.
- * Pure. Of each name only the newest status is kept, and the last one before it that says why a
- * check failed; one batch is under way at a time. */
+/* reports.h — queues the statuses that the control plane has not seen yet, and forms batches of
+ * them. Pure. For each name it keeps only the newest status, and the latest earlier status that
+ * reports a failed check. At most one batch is in flight. */
 #ifndef BROOD_AGENT_DECIDE_REPORTS_H
 #define BROOD_AGENT_DECIDE_REPORTS_H
 
@@ -12,27 +12,27 @@ struct reports;
 struct reports *reports_new(void);
 void reports_free(struct reports *reports);
 
-/* Copies `status`; it replaces an older one of the same name that still waits, unless that one says
- * why a check failed: then it comes after it. */
+/* Queues a copy of `status`. It replaces a queued status of the same name, unless that status
+ * reports a failed check, in which case both are kept in order. */
 void reports_put(struct reports *reports, const Brood__ChildStatus *status);
-/* Is there anything to send, and nothing under way? */
+/* Whether statuses are queued and no batch is in flight. */
 bool reports_ready(const struct reports *reports);
-/* Nothing waits and nothing is under way. */
+/* Whether nothing is queued and no batch is in flight. */
 bool reports_idle(const struct reports *reports);
 
-/* Returns the statuses that have waited longest, at most LIMIT_REPORT_CHILDREN: they are under way
- * until one of the next two is called. The statuses are borrowed until then; the array until the
- * next change. Nothing may be under way. */
+/* Begins a batch with the oldest statuses, at most LIMIT_REPORT_CHILDREN. No other batch may be in
+ * flight. The statuses are borrowed until reports_arrived or reports_failed, and the array until
+ * the next change. */
 Brood__ChildStatus *const *reports_begin_batch(struct reports *reports, size_t *count);
-/* They have arrived: `ended` is called for each one that has ended (status borrowed). */
+/* The batch was acknowledged. Calls `ended` for each status that has ended (borrowed). */
 void reports_arrived(struct reports *reports,
                      void (*ended)(const Brood__ChildStatus *status, void *data), void *data);
-/* They have not, or may not have: they wait again, but for those that newer ones replace. */
+/* The batch may not have arrived. Queues its statuses again, except those that are superseded. */
 void reports_failed(struct reports *reports);
 /* Forgets everything: a new registration reports it all again. */
 void reports_clear(struct reports *reports);
 
-/* The pid that people are shown: the program's, whereas `status->pid` may be that of its runner. */
+/* Returns the pid to show to users: the program's. `status->pid` may be that of its runner. */
 int32_t reports_shown_pid(const Brood__ChildStatus *status);
 
 #endif

@@ -44,7 +44,7 @@ bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *
     return restart_exit_is_success(spec, exit) && ran_ms + (uint64_t)backoff->min_ms >= enough_ms;
 }
 
-/* Drops what has left the window, and returns how many restarts are in it. */
+/* Drops the restarts that are outside the window, and returns the number that remain. */
 static uint32_t count_recent(struct restart_history *history, int64_t within_ms, uint64_t now_ms)
 {
     GArray *restarts = history->restarts_ms;

@@ -1,5 +1,6 @@
-/* restart_policy.h — an exit + what happened before + now → start again when, done, or give up.
- * Pure: times are CLOCK_BOOTTIME in milliseconds, given by the caller; jitter comes from a hash. */
+/* restart_policy.h — decides, from an exit and the restart history, whether and when a child is
+ * restarted. Pure: times are CLOCK_BOOTTIME in milliseconds, given by the caller; jitter comes from
+ * a hash. */
 #ifndef BROOD_AGENT_DECIDE_RESTART_POLICY_H
 #define BROOD_AGENT_DECIDE_RESTART_POLICY_H
 
@@ -27,7 +28,7 @@ struct child_exit {
     const char *left_names; /* their names; if late, of those killed. Borrowed */
 };
 
-/* What a child's past says about its next restart. All zero is an empty past. */
+/* The history that determines a child's next restart. All zero is an empty history. */
 struct restart_history {
     GArray *restarts_ms; /* uint64_t, oldest first: restarts within the window; NULL: none */
     uint32_t streak;     /* crashes since it last ran for reset_after_ms */
@@ -53,14 +54,14 @@ struct restart_decision {
 /* Does the spec count this exit as a success? */
 bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit);
 
-/* A success after a run that, with the pause of min_ms after it, lasts at least reset_after_ms. It
- * does not count against the restart limit. */
+/* Whether the exit was a success, and the run plus the pause of min_ms lasts at least
+ * reset_after_ms. Such an exit does not count against the restart limit. */
 bool restart_end_is_good(const Brood__ChildSpec *spec, const struct child_exit *exit,
                          uint64_t ran_ms);
 
-/* Decides after a process that nobody asked to stop has ended, having run for `ran_ms`. A restart
- * is counted in `history`, unless the end was good. `seed` picks the jitter: the same seed always
- * gives the same wait. */
+/* Decides what follows the unrequested exit of a process that ran for `ran_ms`. A restart is
+ * counted in `history`, unless restart_end_is_good. `seed` determines the jitter: the same seed
+ * always gives the same delay. */
 struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struct child_exit *exit,
                                        uint64_t ran_ms, struct restart_history *history,
                                        uint64_t seed, uint64_t now_ms);
@@ -68,8 +69,8 @@ struct restart_decision restart_decide(const Brood__ChildSpec *spec, const struc
 /* Does its policy require another start after such an end, regardless of its budget? */
 bool restart_is_wanted(const Brood__ChildSpec *spec, const struct child_exit *exit);
 
-/* A seed for one end of one process; well spread, so that children that crash together do not
- * come back together. */
+/* Returns a seed for one exit of one process. Seeds are well distributed, so that children that
+ * crash together do not restart together. */
 uint64_t restart_seed(const char *name, uint64_t epoch, uint32_t incarnation);
 
 #endif

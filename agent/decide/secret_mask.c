@@ -11,7 +11,7 @@
 struct secret_mask {
     GPtrArray *patterns; /* strings */
     GString *held;
-    size_t held_secret; /* so many of these bytes end a secret whose MARK is out already */
+    size_t held_secret; /* leading bytes of `held` whose MARK was already output */
 };
 
 static void add_pattern(GPtrArray *patterns, char *text)
@@ -45,7 +45,7 @@ void secret_mask_free(struct secret_mask *mask)
     g_free(mask);
 }
 
-/* The longest beginning of `pattern` with which the bytes from `start` to `end` end. */
+/* Returns the length of the longest prefix of `pattern` that is a suffix of [start, end). */
 static size_t begun_before(const char *start, const char *end, const char *pattern)
 {
     size_t size = strnlen(pattern, (size_t)(end - start));

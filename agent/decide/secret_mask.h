@@ -14,11 +14,12 @@ struct secret_mask;
 struct secret_mask *secret_mask_new(const Brood__ChildSpec *spec);
 /* Accepts NULL. */
 void secret_mask_free(struct secret_mask *mask);
-/* Consumes the stream's next bytes and returns what may be shown now; the caller frees it. Bytes
- * that may be the beginning of a secret are held back until more come, or the stream `ends`. */
+/* Consumes the stream's next bytes and returns the text that may be shown now; the caller frees it.
+ * Bytes that may begin a secret are held back until more arrive or the stream `ends`. */
 GString *secret_mask_pass(struct secret_mask *mask, const char *bytes, size_t size, bool ends);
 
-/* Masks a text in place; it never grows. It may have been cut at its end, and before each "…". */
+/* Masks `text` in place; it never grows. The text may be truncated at its end and before each "…".
+ */
 void secret_mask_text(const Brood__ChildSpec *spec, char *text);
 
 #endif

@@ -17,7 +17,7 @@ struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool re
     return failure;
 }
 
-/* A shortage that may pass. */
+/* Whether the error is a temporary shortage of resources. */
 static bool is_transient(int error_number)
 {
     return error_number == EAGAIN || error_number == ENOMEM || error_number == EMFILE ||
@@ -25,7 +25,8 @@ static bool is_transient(int error_number)
            error_number == ETXTBSY || error_number == EIO || error_number == ENOSPC;
 }
 
-/* Says where it was looked for: people expect the directory in which they ran `brood`. */
+/* Names the place that was searched, because users expect the directory in which they ran `brood`.
+ */
 static struct start_failure from_missing(const char *command, const char *cwd)
 {
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
@@ -92,7 +93,7 @@ bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start
     return true;
 }
 
-/* The kernel does not say which of them it refuses. */
+/* Lists all limits, because the kernel does not report which one it rejected. */
 static struct start_failure from_limits(const Brood__Limits *limits, const char *why)
 {
     g_autoptr(GString) text = g_string_new(NULL);

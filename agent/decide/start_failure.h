@@ -16,7 +16,7 @@ struct start_failure {
     char reason[START_FAILURE_REASON_SIZE]; /* in plain words */
 };
 
-/* From the step at which the warden gave up and its errno. */
+/* Describes a failure from the step at which the warden failed, and its errno. */
 struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enum warden_step step,
                                                int error_number);
 /* For ENOENT from exec although the command exists. `why` says what is missing. */
@@ -24,7 +24,7 @@ struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, cons
 /* For a spec that needs a runner: true with `failure` if this node cannot run it. `weak`: it has no
  * cgroups. */
 bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start_failure *failure);
-/* From the agent's own preparations. */
+/* Describes a failure in the agent's own preparation of the start. */
 struct start_failure start_failure_of(Brood__ChildStatus__Failure class, bool retry,
                                       const char *format, ...)
     __attribute__((format(printf, 3, 4)));

@@ -1,8 +1,8 @@
-/* vouches.h — a node's dealings with its witnesses: when to send what, and how far their responses
+/* vouches.h — schedules a node's requests to its witnesses, and computes how far their responses
  * extend the lease (docs/guides/outages.md). Pure: times are CLOCK_BOOTTIME in milliseconds.
  *
- * While a leader renews the lease, the node only probes each witness now and then, so that an
- * operator learns of a firewall before the outage. */
+ * While a leader renews the lease, the node only probes each witness occasionally, so that an
+ * operator notices a blocking firewall before an outage. */
 #ifndef BROOD_AGENT_DECIDE_VOUCHES_H
 #define BROOD_AGENT_DECIDE_VOUCHES_H
 

@@ -138,7 +138,7 @@ static void rotate(struct log_file *file, unsigned keep)
     for (unsigned number = keep; number > 0; number--) {
         g_autofree char *from = log_file_path(file->directory, number - 1);
         g_autofree char *to = log_file_path(file->directory, number);
-        rename(from, to); /* a gap in the numbers is no harm */
+        rename(from, to); /* gaps in the numbers are harmless */
     }
     if (keep == 0) unlink(file->path);
     for (unsigned number = keep + 1;; number++) { /* `keep` may have been larger */

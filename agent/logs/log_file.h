@@ -26,8 +26,8 @@ struct log_file;
 struct log_file *log_file_new(const char *directory, gid_t group);
 void log_file_free(struct log_file *file);
 
-/* Appends whole lines, and begins a new file whenever one has reached `max_bytes`; `keep` older
- * ones stay. Returns how many bytes the disk did not take; errno says why. */
+/* Appends complete lines, and starts a new file whenever the current one reaches `max_bytes`. Keeps
+ * `keep` older files. Returns the number of bytes that could not be written, with errno set. */
 size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, const char *text,
                       size_t size);
 

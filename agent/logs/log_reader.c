@@ -11,7 +11,7 @@
 #define READY_BYTES (256u * 1024)     /* of read-ahead */
 #define LINE_BYTES (64u * 1024)       /* a longer line is shown before it has ended */
 #define LOOK_BACK_BYTES (256u * 1024) /* for the first piece of a line */
-#define FOREIGN_BYTES (1024L * 1024)  /* without a newline: this is no file of ours */
+#define FOREIGN_BYTES (1024L * 1024)  /* this much without a newline: not a brood log */
 
 enum { NO_STREAM = -1 };
 
@@ -34,8 +34,8 @@ struct log_reader {
     struct log_reader_options options;
     GArray *files;         /* int: open descriptors, oldest first; the first one is being read */
     uint64_t offset;       /* in the first file */
-    uint64_t end;          /* in the last one, unless it follows */
-    struct log_place from; /* what ends before is not shown */
+    uint64_t end;          /* in the last file, unless following */
+    struct log_place from; /* lines that end before this are not shown */
     uint64_t last_ms;      /* when the last line that was read was written */
     GString *block;        /* read, not yet split into lines */
     GString *ready;        /* text that waits for a buffer */
@@ -43,7 +43,7 @@ struct log_reader {
     struct open_line lines[3]; /* one of each stream */
     int within;                /* the stream whose unfinished line ends `ready`, or NO_STREAM */
     bool at_end;
-    gint stopped; /* atomic: nobody waits for what is read */
+    gint stopped; /* atomic: the output is no longer needed */
 };
 
 static void close_file(void *fd)
@@ -250,7 +250,7 @@ struct next {
     struct log_line line;
 };
 
-/* Is this the end of what a reader takes for one line? */
+/* Whether this piece ends a line as the reader shows it. */
 static bool is_end(const struct log_line *line, const struct next next[static 2])
 {
     if (line->stream == LOG_BROOD || !line->continued) return true;
@@ -392,7 +392,7 @@ static bool open_unread(struct log_reader *reader)
     GArray *files = reader->files;
     guint count = files->len;
     if (!open_newer(reader, count > 0 ? g_array_index(files, int, 0) : -1)) {
-        /* Ours was rotated away or moved: the times tell which of the others are new. */
+        /* The current file was rotated away or moved. Timestamps show which other files are new. */
         while (files->len > count && is_older(reader, g_array_index(files, int, count)))
             g_array_remove_index(files, count);
     }

@@ -24,14 +24,14 @@ void log_reader_free(struct log_reader *reader);
 bool log_reader_open(struct log_reader *reader, uint64_t lines);
 /* Blocks. Reads until its buffer is full or the files are at their end. */
 void log_reader_fill(struct log_reader *reader);
-/* Ends a log_reader_fill soon, and any later one; from any thread. */
+/* Makes the current and any later log_reader_fill return early. Any thread. */
 void log_reader_stop(struct log_reader *reader);
 
 /* The next bytes of what was read; 0 when there are no more. */
 size_t log_reader_copy(struct log_reader *reader, char *buffer, size_t size);
 /* Did the last log_reader_fill come to the end? */
 bool log_reader_is_at_end(const struct log_reader *reader);
-/* Passes unfinished lines to log_reader_copy as well. True if there were any. */
+/* Makes unfinished lines available to log_reader_copy. Returns true if there were any. */
 bool log_reader_show_open_lines(struct log_reader *reader);
 
 #endif

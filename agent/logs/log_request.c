@@ -4,7 +4,7 @@
 #define BLOCK_BYTES (32u * 1024)
 #define NUMBER_MAX UINT64_C(999999999999999999)
 #define TAIL_DEFAULT 100u
-#define READING_MAX 2u /* of libuv's four threads: the others are for what needs no disk */
+#define READING_MAX 2u /* of libuv's four threads; the rest are for work without disk I/O */
 
 struct log_request {
     uv_loop_t *loop;
@@ -21,8 +21,8 @@ struct log_request {
     bool begun;   /* the files have been looked for … */
     bool found;   /* … and there were some */
     bool stale;   /* more was written since the last read */
-    bool is_last; /* nothing more will be written: what is read now is the rest … */
-    bool is_rest; /* … and all of it was in the files by then */
+    bool is_last; /* nothing more will be written, so this read is the last */
+    bool is_rest; /* all output was in the files before that read */
     bool quiet;   /* nothing was written since the last check */
     bool suspended;
     bool ending; /* no more waiting */
@@ -141,7 +141,8 @@ static void start_waiting_reads(void)
     }
 }
 
-/* The reader is the thread's, and the connection suspended, until it is done. */
+/* Queues a read. Until it completes, the worker thread owns the reader and the connection is
+ * suspended. */
 static bool read_on(struct log_request *request)
 {
     if (request->ending) return false;
@@ -196,7 +197,7 @@ static ssize_t read_more(void *data, uint64_t position, char *buffer, size_t siz
 {
     struct log_request *request = data;
     (void)position;
-    if (request->busy) return MHD_CONTENT_READER_END_WITH_ERROR; /* it ends meanwhile */
+    if (request->busy) return MHD_CONTENT_READER_END_WITH_ERROR; /* the request is being ended */
     size_t copied = log_reader_copy(request->reader, buffer, size);
     if (copied > 0) return (ssize_t)copied;
     bool follows = request->watch != NULL, is_over_now = follows && is_over(request);

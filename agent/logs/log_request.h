@@ -21,7 +21,7 @@ bool log_request_parse(struct MHD_Connection *connection, struct log_request_que
 struct log_request_hooks {
     void *data;
     void (*wake)(void *data); /* the connection has been resumed */
-    /* Will this epoch of the name, and those before it, write nothing more here? */
+    /* Whether this epoch and all earlier epochs of the name have finished writing on this node. */
     bool (*is_over)(const char *name, uint64_t epoch, void *data);
 };
 
@@ -43,7 +43,8 @@ void log_request_disconnected(struct log_request *request);
 /* Ends the request with what has been read. A follower's response is aborted, as it is incomplete.
  */
 void log_request_end(struct log_request *request);
-/* The connection is over. Freed now, or when its thread is done. */
+/* Call when the connection has closed. Frees the request now, or when its worker thread finishes.
+ */
 void log_request_close(struct log_request *request);
 
 #endif

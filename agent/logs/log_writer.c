@@ -43,13 +43,13 @@ struct log_writer {
     GQueue released;     /* unused, with a file to close */
     GString *spare;      /* an empty buffer, reused so that a busy child causes no allocations */
     size_t pending;      /* bytes in all queues */
-    uint64_t given;      /* bytes, ever */
+    uint64_t given;      /* total bytes ever queued */
     GHashTable *known;   /* not NULL: prune all but these names */
     uint64_t known_age_s;
     bool closing, ended;
 };
 
-/* ---------------------------------------------------------------- the thread's turns */
+/* ---------------------------------------------------------------- the writer thread */
 
 static void queue_free(struct log_queue *queue)
 {

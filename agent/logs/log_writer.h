@@ -31,9 +31,9 @@ void log_queue_set_limits(struct log_queue *queue, uint64_t max_bytes, unsigned 
 
 enum log_room {
     LOG_ROOM,
-    LOG_ROOM_LITTLE, /* all queues together are full: only this child's share is left */
-    LOG_ROOM_SOON,   /* none: the child has to wait */
-    LOG_ROOM_NEVER,  /* none, and the child has waited long enough */
+    LOG_ROOM_LITTLE, /* the total limit is reached; only this child's share is left */
+    LOG_ROOM_SOON,   /* no room: the child has to wait */
+    LOG_ROOM_NEVER,  /* no room, and the wait has timed out */
 };
 enum log_room log_queue_room(struct log_queue *queue);
 /* Copies whole lines (log_line.h) into the queue, whether there is room or not. */
@@ -45,7 +45,7 @@ bool log_writer_has(struct log_writer *writer, const char *name);
  */
 bool log_writer_settle(struct log_writer *writer, const char *name);
 
-/* log_file_prune, in the thread. Takes `known` over. */
+/* Runs log_file_prune in the writer thread. Takes ownership of `known`. */
 void log_writer_prune(struct log_writer *writer, GHashTable *known, uint64_t age_s);
 
 #endif

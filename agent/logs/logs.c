@@ -94,7 +94,7 @@ static void write_stream_lost(struct stream *stream)
     stream->lost = 0;
 }
 
-/* A full or stalled disk costs output, never a child. */
+/* A full or stalled disk loses output, but never stops a child. */
 static void warn_of_loss(struct logs *logs, const struct log_queue *queue, const char *why)
 {
     uint64_t now_ms = clock_boot_ms();
@@ -201,7 +201,7 @@ static void stream_serve(struct stream *stream)
 {
     struct logs *logs = stream->logs;
     enum log_room room = log_queue_room(stream->queue);
-    /* The prefixes of short lines multiply what is read by up to thirty. */
+    /* Line prefixes can make short lines up to thirty times larger. */
     size_t most = room == LOG_ROOM_LITTLE ? LIMIT_OUTPUT_SHARE_BYTES / 32 : READ_BYTES;
     if (room == LOG_ROOM_SOON) {
         stream_unwatch(stream);
@@ -313,7 +313,7 @@ char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint3
     return line;
 }
 
-/* ---------------------------------------------------------------- the whole */
+/* ---------------------------------------------------------------- opening and closing */
 
 struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_options options,
                        GError **error)
@@ -391,7 +391,7 @@ bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch)
 {
     GHashTableIter iterator;
     gpointer key;
-    if (!log_writer_has(logs->writer, name)) return false; /* as nearly always */
+    if (!log_writer_has(logs->writer, name)) return false; /* the usual case */
     g_hash_table_iter_init(&iterator, logs->streams);
     while (g_hash_table_iter_next(&iterator, &key, NULL)) {
         const struct stream *stream = key;

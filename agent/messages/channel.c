@@ -38,7 +38,7 @@ struct connection {
     size_t waiting_bytes;
     GQueue calls; /* struct channel_call, in the order of their ids */
     struct channel_reader reader;
-    uint64_t window_ms; /* when `window_bytes` began to count; it is paused until its end */
+    uint64_t window_ms; /* start of the rate window; a pause lasts until its end */
     size_t window_bytes;
 };
 
@@ -314,7 +314,7 @@ static struct outgoing *enqueue(struct connection *connection, GBytes *line)
     connection->waiting_bytes += g_bytes_get_size(line);
     connection->channels->waiting_bytes += g_bytes_get_size(line);
     g_queue_push_tail(&connection->outgoing, outgoing);
-    watch(connection); /* written in the loop: `done` comes after the caller has the handle */
+    watch(connection); /* written later, so `done` cannot run before the caller returns */
     return outgoing;
 }
 
@@ -378,7 +378,7 @@ struct channel_call *channel_call(struct channels *channels, const struct channe
     return begin(channels, order, true, NULL, refusal);
 }
 
-/* ---------------------------------------------------------------- coming and going */
+/* ---------------------------------------------------------------- opening and closing */
 
 static struct connection *connection_of(struct channels *channels, const char *name, uint64_t epoch,
                                         uint32_t incarnation)

@@ -1,28 +1,27 @@
-/* channel.h — messages to the children of this node, and their responses, over the sockets that
- * children with "channel": true have as BROOD_CHANNEL_FD. Loop thread only.
+/* channel.h — sends messages to this node's children and receives their responses. It uses the
+ * socket that a child with "channel": true has as BROOD_CHANNEL_FD. Loop thread only.
  *
- * One connection for each such child that lives. The warden keeps our end of each socket too, so
- * what was written to it survives this process: a child reads it though the agent was restarted;
- * responses that were awaited then are dropped. Nothing is delivered twice: a message is given to
- * the socket at most once.
+ * There is one connection for each such live child. The warden also holds the agent's end of each
+ * socket, so a child can still read a message after the agent has restarted. Responses that were
+ * pending at the restart are dropped. A message is written to the socket at most once.
  *
- * What waits for a child that does not read is bounded (CHANNEL_BUSY), and dropped at its time
- * limit unless it was begun; what a child writes is read at a bounded rate. */
+ * The queue for a child that does not read is bounded (CHANNEL_BUSY). A queued message is dropped
+ * at its timeout, unless it is partly written. A child's output is read at a bounded rate. */
 #ifndef BROOD_AGENT_MESSAGES_CHANNEL_H
 #define BROOD_AGENT_MESSAGES_CHANNEL_H
 
 #include "agent/decide/formats/channel_line.h"
 #include <uv.h>
 
-#define CHANNEL_QUEUE_BYTES (256u * 1024)        /* that wait for one child */
-#define CHANNEL_QUEUES_BYTES (32u * 1024 * 1024) /* that wait for all of them */
-#define CHANNEL_CALLS_MAX 256                    /* under way for one child */
+#define CHANNEL_QUEUE_BYTES (256u * 1024)        /* queued for one child */
+#define CHANNEL_QUEUES_BYTES (32u * 1024 * 1024) /* queued for all children */
+#define CHANNEL_CALLS_MAX 256                    /* in progress for one child */
 #define CHANNEL_READ_BYTES (1024u * 1024)        /* from one child in CHANNEL_READ_MS */
 #define CHANNEL_READ_MS 100
 
 struct channels;
 struct channels *channels_open(uv_loop_t *loop);
-/* Ends what is under way with CHANNEL_ENDED; freed by the loop's later turns. Accepts NULL. */
+/* Ends all pending calls with CHANNEL_ENDED. Freed in a later loop iteration. Accepts NULL. */
 void channels_close(struct channels *channels);
 
 /* Takes ownership of `fd`, a live process's channel (-1: does nothing), and closes an earlier
@@ -34,11 +33,11 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
 
 enum channel_outcome {
-    CHANNEL_DONE,      /* the message was given to the socket; the response has come */
+    CHANNEL_DONE,      /* the message was written, or the response has arrived */
     CHANNEL_TIMEOUT,   /* it does not read, or does not respond */
     CHANNEL_ENDED,     /* its process has ended, or closed the channel, before that */
     CHANNEL_NONE,      /* there is no open channel of that name and epoch */
-    CHANNEL_BUSY,      /* too much waits for it */
+    CHANNEL_BUSY,      /* too much is queued for the child */
     CHANNEL_TOO_LARGE, /* the value is larger than LIMIT_MESSAGE_BYTES */
 };
 
@@ -49,7 +48,7 @@ typedef void (*channel_done)(enum channel_outcome outcome, const struct channel_
 
 struct channel_order {
     const char *name;
-    uint64_t epoch;         /* 0: whichever lives here */
+    uint64_t epoch;         /* 0: any epoch */
     const char *type;       /* "message", "begin_handoff" …: needs no escapes in JSON */
     const char *key;        /* of the value: "body", "state"; NULL: it has none */
     struct json_text value; /* one line of good JSON; copied */
@@ -60,13 +59,13 @@ struct channel_order {
 };
 
 struct channel_call;
-/* Each returns NULL with the reason in `refusal`, and then `done` is never called; or a handle,
- * good until `done` is called.
+/* Each function returns a handle that is valid until `done` is called. On failure it returns NULL,
+ * sets `refusal`, and never calls `done`.
  *
- * channel_send: done once it was given to the socket, whole.
- * channel_request:  with an id; done at the next line whose type is one of `responses`
- * (NULL-terminated, borrowed forever) and which names that id or none. channel_call: with an id;
- * done at the line of type "reply" with that id. */
+ * channel_send completes when the whole line has been written to the socket.
+ * channel_request adds an id. It completes at the next line whose type is in `responses`
+ * (NULL-terminated, borrowed forever) and that has the same id or no id.
+ * channel_call adds an id. It completes at the line of type "reply" with that id. */
 struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);
 struct channel_call *channel_request(struct channels *channels, const struct channel_order *order,

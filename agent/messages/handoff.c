@@ -5,7 +5,7 @@
 #include <string.h>
 
 #define READ_STEP_MS 20        /* how often to poll whether the state has been read */
-#define READ_STEP_LATE_MS 1000 /* once it has taken too long */
+#define READ_STEP_LATE_MS 1000 /* the same, after the timeout */
 #define DELIVER_WITHIN_MS 5000 /* if the spec has no handoff_timeout_ms */
 
 struct handoffs {
@@ -24,10 +24,10 @@ struct handoff_request {
     uint32_t incarnation;
     uint64_t index; /* of the request, or of the state */
     bool delivers;
-    bool conflicts;             /* it is requested because another has taken its place */
+    bool conflicts;             /* requested because the child was replaced */
     bool over;                  /* finished: to be freed */
     struct channel_call *call;  /* NULL: refused, or written */
-    enum channel_outcome begun; /* when it was refused: why */
+    enum channel_outcome begun; /* the reason for a refusal */
     uint64_t due_ms;            /* when to call advance */
     uint64_t limit_ms;          /* by when the state should be read; 0: an error was reported */
     uint64_t within_ms;
@@ -217,7 +217,7 @@ static void send_state(struct handoff_request *request)
     begun(request, call, refusal);
 }
 
-/* Reports once. Delivery goes on, so a slow reader still gets its state. */
+/* Reports the error once. Delivery continues, so a slow reader still gets its state. */
 static void report_error(struct handoff_request *request, enum channel_outcome outcome)
 {
     if (request->limit_ms == 0) return;
@@ -244,8 +244,8 @@ static void on_written(enum channel_outcome outcome, const struct channel_line *
     wake_again(request->handoffs);
 }
 
-/* Bytes in the socket are lost with the process, so the state counts as given only once it is
- * read. */
+/* Unread bytes are lost when the process exits, so the state counts as delivered only once it has
+ * been read. */
 static void poll_read(struct handoff_request *request, uint64_t now_ms)
 {
     enum channel_unread unread = channel_unread(request->handoffs->channels, request->name,
@@ -290,7 +290,7 @@ void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_e
     send_state(request);
 }
 
-/* ---------------------------------------------------------------- all of them */
+/* ---------------------------------------------------------------- the timer */
 
 static void advance(struct handoff_request *request, uint64_t now_ms)
 {

@@ -12,7 +12,7 @@ struct recipient {
     struct message_request *request;
     char *name;
     uint64_t epoch;
-    struct channel_call *call; /* NULL: it is over */
+    struct channel_call *call; /* NULL: finished */
     Brood__JsonValue *reply;   /* a Reply or a FailedReply; NULL: none yet */
 };
 
@@ -44,7 +44,7 @@ void message_request_append(struct message_request *request, const char *bytes, 
     g_string_append_len(request->body, bytes, (gssize)MIN(size, room));
 }
 
-/* ---------------------------------------------------------------- what becomes of each */
+/* ---------------------------------------------------------------- the result for each recipient */
 
 static void resume(struct message_request *request)
 {

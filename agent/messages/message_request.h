@@ -30,17 +30,17 @@ struct message_request *message_request_open(struct MHD_Connection *connection,
                                              const struct message_request_hooks *hooks);
 /* More of the body. */
 void message_request_append(struct message_request *request, const char *bytes, size_t size);
-/* The body is complete: gives the message to the channels, and suspends the connection while
- * responses are awaited. False with `fault`: it makes no sense. */
+/* Call when the body is complete. Sends the message over the channels, and suspends the connection
+ * while responses are pending. Returns false with `fault` if the request is invalid. */
 bool message_request_begin(struct message_request *request, struct fault *fault);
 bool message_request_has_begun(const struct message_request *request);
-/* Every child has responded, or cannot any more. */
+/* Whether every recipient has responded or failed. */
 bool message_request_is_ready(const struct message_request *request);
 /* Queues the response. */
 enum MHD_Result message_request_respond(struct message_request *request);
-/* No more waiting. */
+/* Stops waiting for responses. */
 void message_request_end(struct message_request *request);
-/* The connection is over; frees it. */
+/* Frees the request after its connection has closed. */
 void message_request_close(struct message_request *request);
 
 #endif

@@ -38,11 +38,13 @@ struct lease_holder *lease_holder_open(uv_loop_t *loop, const struct lease_holde
 /* The loop's next turn frees it. Accepts NULL. */
 void lease_holder_close(struct lease_holder *holder);
 /* For a clean leave: removes the note from the warden, so that no later agent continues the lease,
- * and closes. Returns false if the warden's socket is full, and so it keeps the note. */
+ * and closes the holder. Returns false if the warden's socket is full, in which case the warden
+ * keeps the note. */
 bool lease_holder_give_up(struct lease_holder *holder);
 
 const struct lease *lease_holder_lease(const struct lease_holder *holder);
-/* The servers may be those of another cluster or era now, where versions mean something else. */
+/* The servers may now belong to another cluster or era, in which versions of the terms have a
+ * different meaning. */
 void lease_holder_new_session(struct lease_holder *holder);
 /* Adds what the leader needs to know. `request` borrows `report`. */
 void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest *request,

@@ -28,7 +28,7 @@ struct result {
     uint64_t session;         /* that it concerns */
     Brood__LeaseGrant *grant; /* NULL: none */
     bool refused;
-    char *failed; /* why; NULL: it has not */
+    char *failed; /* the error; NULL: no failure */
     bool foreign; /* it has failed because the server belongs to another cluster */
     char *server;
 };
@@ -45,18 +45,18 @@ struct attempt {
 struct renewer {
     struct loop_thread *thread;
     char *node;
-    /* The thread's. */
+    /* Used only by the renewer thread. */
     struct client *client;
     struct tls_watch *tls; /* borrowed; may be NULL */
     struct endpoints *servers;
-    /* While no server responds they take turns, so that a request leaves every T/20. */
+    /* While no server responds, the two alternate, so that a request is sent every T/20. */
     struct attempt attempts[2];
     struct lease_holder *holder; /* NULL before the start and after the leave */
     char *cluster_id;
     uint64_t session, lease_ms;
     int socket;
     uv_async_t instructed;
-    /* The owner's. */
+    /* Used only by the owner's loop. */
     struct renewer_hooks hooks;
     uint64_t begun; /* the session of the last instruction */
     bool closed;

@@ -21,8 +21,8 @@ struct renewer_hooks {
     void (*lease)(const struct lease *lease, void *data);
     /* The others concern the session that was begun last. `server` is "http://host:port". */
     void (*granted)(const Brood__LeaseGrant *grant, const char *server, void *data);
-    void (*refused)(void *data); /* the session is over, and is no longer renewed */
-    /* It is tried again. `foreign`: the server belongs to another cluster. */
+    void (*refused)(void *data); /* the session has ended and is no longer renewed */
+    /* The renewal will be retried. `foreign`: the server belongs to another cluster. */
     void (*failed)(const char *server, const char *why, bool foreign, void *data);
     /* After renewer_leave: no later agent can continue the lease. Not called if that has failed. */
     void (*given_up)(void *data);
@@ -46,7 +46,7 @@ void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t ses
                    uint64_t lease_ms);
 /* Stops renewing. Witnesses may still extend the lease. */
 void renewer_stop(struct renewer *renewer);
-/* Gives the lease up for good. Once this returns, the node vouches for nobody. */
+/* Releases the lease permanently. After this returns, the node no longer vouches for others. */
 void renewer_leave(struct renewer *renewer);
 /* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader
  * then keeps a silent node's children `unknown`. */

@@ -43,17 +43,17 @@ struct session {
     uint64_t index;           /* of the assignments last applied; 0: none in this session */
     uint64_t min_index;       /* responses below it are stale */
     uint64_t polled_index;    /* min_index, as the last poll has stated it */
-    uint64_t behind;          /* the newest assignment that we know of and have not got */
+    uint64_t behind;          /* index of the newest known assignment not yet received */
     uint64_t report_due_ms;   /* the earliest deadline requested during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
     uint64_t polled_ms;       /* when the last poll was sent */
     uint64_t conflict_logged_ms, failure_logged_ms;
-    enum leave_stage leave;              /* how far the node is */
+    enum leave_stage leave;              /* the node's current stage */
     enum leave_stage leave_sent;         /* what the last report has said */
     enum leave_stage leave_acknowledged; /* what the leader knows */
     bool awaits_announcement;            /* hooks.announced is still to be called */
     bool lease_given_up;                 /* no later agent can continue it */
-    bool report_failed;                  /* the last one: it waits for another try */
+    bool report_failed;                  /* the last report failed and will be retried */
 };
 
 /* ----------------------------------------------------------------- requests */
@@ -108,7 +108,7 @@ static void session_finish_leave(struct session *session)
     session->hooks.left(session->leave_acknowledged == LEAVE_FINAL, session->hooks.data);
 }
 
-/* The session is over: register again. */
+/* The session has ended, so register again. */
 static void session_lost(struct session *session, const char *why)
 {
     if (session->id == 0) return;
@@ -162,7 +162,8 @@ static bool is_usable(const struct session *session, const Brood__Assignments *a
 
 static void poll_after_stale_response(struct session *session, uint64_t index)
 {
-    /* It was as new as requested, but a report has overtaken it: its server is not at fault. */
+    /* The response was as new as requested, but a report has since raised min_index. The server is
+     * not at fault. */
     if (index >= session->polled_index && index < session->min_index) {
         request_slot_schedule(&session->polling, 0);
         return;
@@ -197,11 +198,11 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     if (assignments == NULL) return;
     bool was_large = assignments->n_assignments > LARGE_COUNT;
     message_free(assignments);
-    if (was_large) malloc_trim(0); /* megabytes of text have passed through */
+    if (was_large) malloc_trim(0); /* return the memory of a large response */
 }
 
-/* Our server may die together with another node, whose children are reassigned after about T at the
- * earliest. To have switched by then, poll for 2T/3 and give up T/5 later. */
+/* The polled server may fail together with another node, whose children are reassigned after about
+ * T at the earliest. To switch servers by then, poll for 2T/3 and time out T/5 later. */
 static uint64_t wait_ms_of(const struct session *session)
 {
     return MIN(session->lease.lease_ms * 2 / 3, POLL_WAIT_MAX_MS);
@@ -280,8 +281,8 @@ static void reported(struct session *session, uint64_t index)
 
 static bool has_report(const struct session *session)
 {
-    /* The leader takes a node that has left for one that vouches for nobody. That would be false if
-     * this agent died after the report, and the next one inherited the lease. */
+    /* The leader assumes that a node that has left no longer vouches. That would be false if this
+     * agent died after the report and the next agent inherited the lease. */
     if (session->leave == LEAVE_FINAL && !session->lease_given_up) return false;
     return session->leave != session->leave_acknowledged || reports_ready(session->reports);
 }
@@ -442,7 +443,7 @@ static void begin_renewals(void *data)
         renewer_begin(session->renewer, session->cluster_id, session->id, session->lease.lease_ms);
 }
 
-/* The first id stays. `id` may be NULL. */
+/* Only the first id is kept. `id` may be NULL. */
 static void adopt_cluster(struct session *session, const char *id)
 {
     if (session->cluster_id != NULL || id == NULL || !name_is_valid(id)) return;

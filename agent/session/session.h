@@ -46,7 +46,7 @@ const char *session_cluster_id(const struct session *session);
 const char *session_wrong_cluster(const struct session *session);
 /* The newest revision received from any server; 0: none yet. */
 uint64_t session_newest_index(const struct session *session);
-/* As endpoints_urls, of the servers; first that which gave the last assignments. */
+/* Returns endpoints_urls for the servers, starting with the one that sent the last assignments. */
 char **session_urls(const struct session *session, const char *path);
 /* Freed by the loop's later turns, which must still be run. No hook is called any more. */
 void session_close(struct session *session);

@@ -6,7 +6,7 @@
 #define WAITS_MAX 64
 
 static struct {
-    uint64_t since_ms; /* 0: this place is free */
+    uint64_t since_ms; /* 0: the slot is free */
     char text[WAITS_TEXT_SIZE];
 } waits[WAITS_MAX];
 static GMutex mutex;

@@ -9,11 +9,12 @@
 
 #define WAITS_TEXT_SIZE 128
 
-/* `what` is "VERB-ing …" ("looking up user 'web'"), cut where it is too long. Returns a number for
- * waits_end; 0 when so much is waited for that this one is not noted. */
+/* `what` describes the activity, such as "looking up user 'web'", and is truncated if too long.
+ * Returns a number for waits_end, or 0 if the table is full and the call is not recorded. */
 unsigned waits_begin(const char *what, ...) __attribute__((format(printf, 1, 2)));
 void waits_end(unsigned number);
-/* How long the longest one has lasted, and what it is; 0 and "" when nothing is waited for. */
+/* Returns the duration of the oldest call in progress and copies its description. Returns 0 and ""
+ * if there is none. */
 uint64_t waits_longest(char text[static WAITS_TEXT_SIZE]);
 
 /* Whether a thread of this process is in uninterruptible sleep, as on a stalled disk. SIGKILL would

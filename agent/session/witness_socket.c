@@ -8,8 +8,8 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#define PACKETS_PER_TURN 32     /* then renewals have their turn */
-#define RECEIVE_BYTES (1 << 21) /* a request of every node of a large cluster */
+#define PACKETS_PER_TURN 32     /* so that renewals are not delayed */
+#define RECEIVE_BYTES (1 << 21) /* room for a request from every node of a large cluster */
 
 struct endpoint {
     struct sockaddr_storage address;

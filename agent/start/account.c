@@ -33,8 +33,8 @@ static bool refuse(struct start_failure *failure, const char *what, const char *
     return false;
 }
 
-/* By `name`, or by `uid` when that is NULL. *found is NULL when there is no such entry; what it
- * points at lies in *buffer. */
+/* Looks up `name`, or `uid` if `name` is NULL. *found is NULL if there is no such entry. The
+ * entry's strings are stored in *buffer. */
 static int find_entry(const char *name, uid_t uid, struct passwd *entry, char **buffer,
                       struct passwd **found)
 {

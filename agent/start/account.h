@@ -17,13 +17,13 @@ struct account {
     uint32_t groups[WARDEN_GROUPS_MAX];
 };
 
-/* `user`: "name", "name:group", either of them as a number too; NULL: whoever this process runs as.
- * A number needs no entry anywhere: without one its home is "/". */
+/* `user` is "name" or "name:group", and either part may be numeric. NULL means the user of this
+ * process. A numeric user needs no passwd entry; without one, its home is "/". */
 bool account_find(const char *user, struct account *account, struct start_failure *failure);
 void account_copy(struct account *copy, const struct account *account);
 void account_clear(struct account *account);
 
-/* Of a pool of their own, so that stuck look-ups do not use up libuv's threads. */
+/* Lookups have their own pool, so that stuck lookups do not exhaust libuv's threads. */
 #define ACCOUNT_LOOKUP_THREADS 4
 
 struct account_lookup;

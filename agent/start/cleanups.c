@@ -30,7 +30,7 @@ struct cleanup {
     Brood__OwedCleanup *owed; /* NULL: a runner that was adopted had removed the file already */
     unsigned attempts;
     uint64_t due_ms;
-    struct child_exit exit; /* of the start. It points to the next three */
+    struct child_exit exit; /* of the start; points to the next three strings */
     char *last_words, *taken_port, *left_names;
 };
 

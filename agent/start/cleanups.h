@@ -28,16 +28,17 @@ struct cleanups *cleanups_open(uv_loop_t *loop, struct store *store, struct logs
 /* Freed by the loop's next turn. Accepts NULL. */
 void cleanups_close(struct cleanups *cleanups);
 
-/* Records the clean-up of a start, if its spec has any. `order` is the result of launch_prepare.
- * Sets `*file` to the path for its runner, for g_free, or to NULL. The name must not be pending. */
+/* Records the clean-up of a start, if its spec needs one. `order` is the result of launch_prepare.
+ * Sets `*file` to the path for the runner (for g_free), or to NULL. No clean-up of this name may be
+ * pending. */
 bool cleanups_record(struct cleanups *cleanups, const struct launch_order *order,
                      const Brood__ChildSpec *spec, char **file, GError **error);
-/* No runner was executed for this start, so nothing is owed. */
+/* No runner was executed for this start, so no clean-up is needed. */
 void cleanups_cancel(struct cleanups *cleanups, const struct warden_identity *start);
 
 /* Whether an earlier start of `name` has not been cleaned up yet. */
 bool cleanups_is_pending(const struct cleanups *cleanups, const char *name);
-/* Whether any clean-up is under way that can be expected to end. */
+/* Whether any clean-up is in progress that can be expected to finish. */
 bool cleanups_are_running(const struct cleanups *cleanups);
 
 /* The warden lists a process of a child. */
@@ -45,12 +46,14 @@ void cleanups_note_listed(struct cleanups *cleanups, const struct warden_identit
 /* The warden's list is complete: cleans up the starts that were not in it. Borrows `link`. `weak`:
  * the node has no cgroups. */
 void cleanups_begin(struct cleanups *cleanups, struct warden_link *link, bool weak);
-/* Takes a child's EVENT_EMPTY. False: nothing is owed, and the caller passes the event on. */
+/* Holds back a child's EVENT_EMPTY until its clean-up is done. Returns false if no clean-up is
+ * needed; the caller then feeds the event. */
 bool cleanups_hold_end(struct cleanups *cleanups, const struct supervisor_event *event);
 
-/* The warden's messages about a process for which warden_is_cleanup is true. The first is for one
- * that is started or listed, and takes `output` over. `assigned` is the child's present spec, or
- * NULL: its secrets are masked in the output if the runner has removed the file already. */
+/* These handle the warden's messages about a process for which warden_is_cleanup is true.
+ * cleanups_on_running is for a process that was started or listed, and takes ownership of `output`.
+ * `assigned` is the child's current spec, or NULL. Its secrets are masked in the output if the
+ * runner has already removed the file. */
 void cleanups_on_running(struct cleanups *cleanups, const struct warden_identity *process,
                          uint64_t started_ms, const int output[2],
                          const Brood__ChildSpec *assigned);

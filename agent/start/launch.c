@@ -25,7 +25,7 @@
 struct launch {
     char *node, *data_dir;
     bool keeps_users_apart;
-    GHashTable *ports; /* number → the name of the child that has it, a slash, its label */
+    GHashTable *ports; /* number → "CHILD/LABEL" */
     struct port_owners *owners;
     GMutex mutex;       /* of `own` */
     struct account own; /* the agent's own user; no name: not looked up yet */
@@ -200,7 +200,8 @@ bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSp
     return differs;
 }
 
-/* Through ownership_change, so that it can be taken back. Errors show in the caller's chown. */
+/* Uses ownership_change, so that the change can be reverted. The caller's chown reports any error.
+ */
 static void give_empty_directory(const char *path, const struct warden_start *start)
 {
     struct ownership wanted = {.uid = start->uid, .gid = start->gid};
@@ -218,16 +219,18 @@ static bool fail_directory(const char *path, struct start_failure *failure)
     return false;
 }
 
-/* A child that starts as root may give its directory away itself, as many databases do. So a mark
- * tells which ones the agent has given away. No child's name begins with a dot. */
+/* A child that starts as root may change the owner of its directory itself, as many databases do. A
+ * mark therefore records the directories whose owner the agent has changed. It cannot collide with
+ * a child, because no name begins with a dot. */
 static char *mark_of(const char *path)
 {
     g_autofree char *parent = g_path_get_dirname(path), *name = g_path_get_basename(path);
     return g_build_filename(parent, ".given", name, NULL);
 }
 
-/* The directory outlives its child, and any token can take a free name. So this fails if it has the
- * files of another user than that of `start`, who could read them or be misled by them. */
+/* The directory outlives its child, and any token can reuse a free name. So this fails if the
+ * directory holds files of a user other than the user of `start`, who could read those files or be
+ * misled by them. */
 static bool data_directory_claim(const char *path, const struct warden_start *start,
                                  struct start_failure *failure)
 {
@@ -338,7 +341,7 @@ bool launch_knows_own(struct launch *launch)
     return known;
 }
 
-/* Another try may help: the next epoch fetches the values again, perhaps from another server. */
+/* A retry may succeed: the next epoch fetches the values again, perhaps from another server. */
 static bool check_secrets(const Brood__ChildSpec *spec, struct start_failure *failure)
 {
     const Brood__ChildStatus__Failure class = BROOD__CHILD_STATUS__FAILURE__START_FAILED;
@@ -418,7 +421,7 @@ void launch_order_clear(struct launch_order *order)
 
 char *launch_find_refused_limit(const Brood__Limits *limits)
 {
-    struct rlimit own; /* the warden's too */
+    struct rlimit own; /* the warden has the same limit */
     g_autofree char *text = NULL;
     if (limits == NULL || !limits->has_nofile) return NULL;
     if (g_file_get_contents("/proc/sys/fs/nr_open", &text, NULL, NULL)) {

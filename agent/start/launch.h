@@ -15,12 +15,12 @@ struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. */
 struct launch *launch_new(const char *node, const char *data_dir);
 void launch_free(struct launch *launch);
-/* From now on no user inherits the data directory of another. Before any launch_prepare. */
+/* Prevents a user from inheriting another user's data directory. Call it before launch_prepare. */
 void launch_keep_users_apart(struct launch *launch);
 
-/* The numbers for a spec's ports: those of `status` where it has them, else as the spec says, or
- * free ones that no other child of this agent has. NULL-terminated, newly allocated, for
- * launch_free_ports; NULL with `failure` when there is none. */
+/* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
+ * from `status` if possible, and otherwise gets a free number that no other child of this agent
+ * has. Returns a NULL-terminated array for launch_free_ports, or NULL with `failure`. */
 Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
                                        const Brood__ChildStatus *status, size_t *count,
                                        struct start_failure *failure);
@@ -28,14 +28,16 @@ void launch_free_ports(Brood__PortEntry **ports, size_t count);
 /* After a child's end: describes which of its ports another program holds. For g_free; NULL if
  * none. */
 char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
-/* The child is gone: others may have its ports. */
+/* Releases the ports of a child that has left the node. */
 void launch_release(struct launch *launch, const char *name);
 
 /* The child's BROOD_DATA_DIR, for g_free. */
 char *launch_data_directory(const struct launch *launch, const char *name);
-/* Whose that should be. `account` is ignored, and may be NULL, if the spec names no user. */
+/* Returns the required owner of that directory. If the spec names no user, `account` is ignored and
+ * may be NULL. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);
-/* Whether it exists and needs an owner_change before the start. Never if users are kept apart. */
+/* Whether the directory exists and needs an owner_change before the start. Always false after
+ * launch_keep_users_apart. */
 bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSpec *spec,
                                const struct account *account);
 
@@ -44,17 +46,17 @@ bool launch_needs_owner_change(const struct launch *launch, const Brood__ChildSp
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure);
-/* The part of that which follows from the spec alone: umask, stop, channel and limits. */
+/* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
 /* Looks up the agent's own user, once. May block. Any thread. */
 void launch_look_up_own(struct launch *launch);
-/* Waits for nothing. */
+/* Whether the agent's own user has been looked up. Never blocks. */
 bool launch_knows_own(struct launch *launch);
 void launch_order_clear(struct launch_order *order);
 /* A new value for NOTIFY_SOCKET, for g_free. Any thread. */
 char *launch_name_notify_socket(void);
 
-/* Such as "limits.nofile is 2000000, and this node allows 1048576 at most (fs.nr_open)". For
+/* Describes a limit that this node cannot grant, such as a limits.nofile above fs.nr_open. For
  * g_free; NULL if no cause is found. Accepts NULL. Reads a file; any thread. */
 char *launch_find_refused_limit(const Brood__Limits *limits);
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-/* Does nobody use it, at any address? */
+/* Whether the port is unused at every address. */
 bool port_is_free(unsigned number);
 /* Could a server with SO_REUSEADDR bind it at every address? */
 bool port_is_whole(unsigned number);
@@ -22,7 +22,7 @@ bool port_owners_know(struct port_owners *owners, unsigned number);
 /* "child 'web' (pid 4711, nginx)", "pid 4711 (nginx)" or "a process that cannot be seen from here";
  * for g_free. */
 char *port_owners_describe(struct port_owners *owners, unsigned number);
-/* The same of one socket, by its inode. */
+/* Like port_owners_describe, for the socket with this inode. */
 char *port_owners_describe_socket(struct port_owners *owners, unsigned long inode);
 
 #endif

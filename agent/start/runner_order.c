@@ -23,7 +23,7 @@ const char *runner_order_program(void)
 
 uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec)
 {
-    uint32_t sum_ms = CLEANUP_MS; /* LIMIT_PROCESS_ITEMS days fit */
+    uint32_t sum_ms = CLEANUP_MS; /* cannot overflow: LIMIT_PROCESS_ITEMS days fit */
     for (size_t i = 0; i < spec_hooks(spec)->n_after_stop; i++)
         sum_ms += (uint32_t)spec->hooks->after_stop[i]->timeout_ms;
     return sum_ms;
@@ -129,7 +129,7 @@ void runner_order_of_cleanup(struct launch_order *order, const Brood__OwedCleanu
     start->identity.epoch = owed->epoch;
     start->identity.incarnation = owed->incarnation | WARDEN_CLEANUP;
     start->ends_with_lease = 0;
-    start->shutdown_ms = runner_cleanup_ms(spec); /* should the warden stop all that lives */
+    start->shutdown_ms = runner_cleanup_ms(spec); /* applies if the warden stops everything */
     wrap_for_warden(order, inner, weak, cleanup_file);
 }
 

@@ -6,7 +6,7 @@
 #include "agent/warden_link.h"
 #include "model/brood.pb-c.h"
 
-/* Call it once, before any other: the runner is installed beside the program `warden`. */
+/* Call it once, before the other functions. The runner is in the same directory as `warden`. */
 void runner_order_locate(const char *warden);
 /* The path of the runner. */
 const char *runner_order_program(void);
@@ -26,7 +26,7 @@ void runner_order_of_cleanup(struct launch_order *order, const Brood__OwedCleanu
  * the runner stays, to kill whatever the command leaves behind. */
 void runner_order_of_check(struct launch_order *order, const Brood__ChildSpec *spec, pid_t child,
                            bool weak);
-/* How long a runner may outlast the time to stop, in milliseconds. */
+/* Returns how long a runner may outlive the stop timeout, in milliseconds. */
 uint32_t runner_cleanup_ms(const Brood__ChildSpec *spec);
 
 #endif

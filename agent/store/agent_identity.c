@@ -19,7 +19,7 @@
 #define ID_SIZE 32
 G_STATIC_ASSERT(ID_SIZE == 2 * RANDOM_ID_BYTES);
 
-/* A machine's id is not to be shown to others as it is: see machine-id(5). */
+/* The machine id must not be exposed directly: see machine-id(5). */
 static char *machine_digest(void)
 {
     g_autofree char *machine = small_file_read(MACHINE_ID_FILE, NULL);
@@ -46,7 +46,8 @@ static bool is_here(const struct place *place, const struct identity *identity,
            (strcmp(place->boot_id, identity->boot_id) != 0 || place->device == status->st_dev);
 }
 
-/* Replaces the file durably: a reboot must not bring an older one back. Its own inode is in it. */
+/* Replaces the file durably, so that a reboot cannot restore an older version. The file contains
+ * its own inode number. */
 static bool write_place(const struct identity *identity, const char *path, GError **error)
 {
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);

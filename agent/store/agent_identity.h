@@ -18,14 +18,14 @@ struct identity {
     GPtrArray *former; /* the starts before it, newest first; at most LIMIT_AGENT_STARTS */
     char *cluster_id;  /* as stored at this start; NULL: it had never registered */
     bool is_new;       /* the id is new, so other files in the directory are not ours */
-    bool was_copied;   /* … because the one that was there belongs somewhere else */
+    bool was_copied;   /* … because the stored id belongs to another location */
     bool same_boot;    /* the last start was on this boot */
 };
 
 /* Reads the identity for a start in this directory; writes nothing. Close it even on error. */
 bool identity_read(struct identity *identity, const char *directory, GError **error);
-/* The same, and records the start. If that fails, as on a full disk, a restart within one boot goes
- * on as the previous instance. */
+/* Like identity_read, but also records the start. If that fails, as on a full disk, a restart
+ * within the same boot continues as the previous instance. */
 bool identity_open(struct identity *identity, const char *directory, GError **error);
 /* Stores a new id. Call it after removing the other agent's records. */
 bool identity_settle(const struct identity *identity, const char *directory, GError **error);

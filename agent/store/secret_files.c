@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #define FOLDER "secrets"
-/* Without it, the temporary file of "web" would be the file of "web.new". */
+/* Without a suffix, the temporary file of "web" would be the file of "web.new". */
 #define SUFFIX ".secrets"
 
 /* A file is a packed Assignment with only the epoch and the secrets. */

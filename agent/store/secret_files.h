@@ -16,13 +16,14 @@ void secret_files_close(struct secret_files *files);
 
 /* Moves the values from `assignment` into its child's file. */
 bool secret_files_put(struct secret_files *files, Brood__Assignment *assignment, GError **error);
-/* Puts them back, if the file is of that epoch and can be opened. Otherwise they stay missing until
- * a server sends the assignment again. */
+/* Restores the values, if the file belongs to that epoch and can be decrypted. Otherwise they stay
+ * missing until a server sends the assignment again. */
 void secret_files_get(const struct secret_files *files, Brood__Assignment *assignment);
 /* No system call for a child without a file. */
 bool secret_files_remove(struct secret_files *files, const char *name, GError **error);
 
-/* The name of a child with a value that `keys` do not open, for g_free; or NULL. Only reads. */
+/* Returns the name of a child with a value that `keys` cannot decrypt, for g_free, or NULL. Only
+ * reads. */
 char *secret_files_find_unreadable(const char *data_dir, const struct secret_keys *keys);
 
 #endif

@@ -57,8 +57,8 @@ struct store {
     struct identity identity;
     pid_t warden;
     char *pid_file; /* NULL: not claimed yet */
-    /* The disk thread's while it is busy. A write may outlast its caller, so it points to copies.
-     */
+    /* Owned by the disk thread while it is busy. A write may outlive its caller, so it points to
+     * copies. */
     struct write write;
     char *name;
     void *bytes;

@@ -25,19 +25,20 @@ struct store *store_open(const char *directory, const struct secret_keys *keys, 
 void store_close(struct store *store);
 /* A copied directory gets a new identity, and loses the records, the clean-ups and the lease. */
 const struct identity *store_identity(const struct store *store);
-/* Writes our pid to `pid_file`. The directory's lock is the warden's, so once
- * that has died, every write fails unless the file still names us: an agent that was paused must
- * not write over its successor. After an error there is no such file. */
+/* Writes the agent's pid to `pid_file`. The warden holds the directory's lock, so after the warden
+ * has died, every write fails unless the file still holds this pid. This keeps a paused agent from
+ * overwriting its successor's files. After an error the file does not exist. */
 bool store_claim(struct store *store, const char *pid_file, GError **error);
-/* Fails if `keys` do not open every secret in the directory, including those of clean-ups. It only
+/* Fails unless `keys` decrypt every secret in the directory, including those of clean-ups. It only
  * reads, in the calling thread, so another process may have the store open. */
 bool store_check_keys(const char *directory, const struct secret_keys *keys, GError **error);
 
 /* Replaces the record of `name` by packed bytes of an AgentRecord (its status has that name). */
 bool store_save(struct store *store, const char *name, const uint8_t *bytes, size_t size,
                 GError **error);
-/* The same for the GBytes of several, which must not change afterwards, in one wait. Returns how
- * many are saved, from the first on: on a slow disk not all. 0 on an error; some may be saved. */
+/* Like store_save, for several GBytes in a single wait. They must not change afterwards. Returns
+ * how many were saved, counting from the first; on a slow disk that may not be all. Returns 0 on an
+ * error, although some may have been saved. */
 size_t store_save_many(struct store *store, GPtrArray *records, GError **error);
 /* Deletes the record of `name`. Works on a full disk. */
 bool store_forget(struct store *store, const char *name, GError **error);
@@ -63,12 +64,13 @@ bool store_has_cleanup(const struct store *store, const char *name);
 void store_each_cleanup(struct store *store,
                         void (*found)(const Brood__OwedCleanup *owed, void *data), void *data);
 
-/* The lease, for a successor whose warden does not know it: after a warden's death. It can be taken
- * until `expires_ms` (CLOCK_BOOTTIME). */
+/* Saves the lease after a warden's death, for the next agent, whose warden does not know it. The
+ * saved lease is usable until `expires_ms` (CLOCK_BOOTTIME). */
 bool store_save_lease(struct store *store, const struct warden_lease *lease, uint64_t expires_ms,
                       GError **error);
-/* Reads it and removes it, because it may be shortened later. Returns false if there is none, it is
- * of another boot, it has expired, or it cannot be removed. Works in the calling thread. */
+/* Reads and removes the saved lease, because the lease may be shortened later. Returns false if
+ * there is none, or if it is from another boot, has expired or cannot be removed. Works in the
+ * calling thread. */
 bool store_take_lease(struct store *store, struct warden_lease *lease);
 
 /* The cluster's latest servers, "host:port,host:port", since those on the command line, `given`,

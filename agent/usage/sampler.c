@@ -206,7 +206,8 @@ static GArray *read_cgroup(const struct sampler_target *target, struct usage_sam
     return pids;
 }
 
-/* The warden makes the child's cgroup in a directory brood.<id> below its own, which is ours. */
+/* The warden creates the child's cgroup in a directory brood.<id> below its own cgroup, which the
+ * agent shares. */
 static char *find_cpu_stat1(pid_t pid)
 {
     char text[TEXT_SIZE], own[PATH_MAX];

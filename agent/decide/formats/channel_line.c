@@ -3,7 +3,7 @@
 #include <string.h>
 
 #define ENVELOPE_DEPTH 1
-#define ID_MAX 9007199254740992.0 /* what every reader of JSON keeps exactly */
+#define ID_MAX 9007199254740992.0 /* 2^53: exact in every JSON parser */
 
 static bool read_value(struct json_text whole, const char *key, struct json_text *value,
                        struct fault *fault)

@@ -25,7 +25,7 @@ struct channel_line {
     struct json_text body;  /* size 0: there is none */
     struct json_text state; /* likewise */
 };
-/* False with `fault`: it is no such line, or its body or state is larger than
+/* Returns false with `fault` if the line is malformed, or if its body or state exceeds
  * LIMIT_MESSAGE_BYTES. */
 bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
                         struct fault *fault);
@@ -37,7 +37,7 @@ GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct
  * `handle_line` for each line until it returns false. */
 struct channel_reader {
     GString *rest;
-    bool skipping; /* the line that is coming is too long */
+    bool skipping; /* the current line is too long */
     uint64_t skipped;
 };
 void channel_reader_open(struct channel_reader *reader);

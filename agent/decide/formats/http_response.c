@@ -3,7 +3,7 @@
 #include <glib.h>
 #include <string.h>
 
-#define STATUS_LINE_MAX 64 /* as much of it as has the status */
+#define STATUS_LINE_MAX 64 /* enough to contain the status code */
 
 void http_response_add(struct http_response *response, const char *bytes, size_t size)
 {

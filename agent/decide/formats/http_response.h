@@ -7,7 +7,7 @@
 
 #define HTTP_RESPONSE_BYTES 4096 /* the rest is ignored */
 
-/* All zero: nothing has come. */
+/* All zero: nothing has been received. */
 struct http_response {
     size_t size;
     char text[HTTP_RESPONSE_BYTES + 1];

@@ -49,7 +49,7 @@ void log_line_write_lost(GString *text, struct log_line line, uint64_t bytes, co
     log_line_write(text, line, sentence, strlen(sentence));
 }
 
-/* The number at `*at`, and past the character that must follow it. */
+/* Parses the number at `*at`, which must be followed by `after`, and advances past both. */
 static bool read_number(const char **at, const char *end, char after, uint64_t *number)
 {
     const char *begin = *at;

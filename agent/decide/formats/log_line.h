@@ -29,8 +29,7 @@ struct log_line {
     uint32_t incarnation;
 };
 
-/* Appends `bytes`, which may be several lines and end within one: then `continued` is set for the
- * last. */
+/* Appends `bytes`, which may hold several lines. An incomplete last line is marked `continued`. */
 void log_line_write(GString *text, struct log_line line, const char *bytes, size_t size);
 
 /* The sentence, with its newline, that says how many bytes are missing and why. For g_free. */
@@ -38,7 +37,7 @@ char *log_line_describe_loss(uint64_t bytes, const char *why);
 /* Appends that sentence as brood's own line. */
 void log_line_write_lost(GString *text, struct log_line line, uint64_t bytes, const char *why);
 
-/* Reads the mark at `bytes`: how long it is; 0 when this is no line of ours. */
+/* Parses the prefix of a line. Returns its length, or 0 if the line is not in this format. */
 size_t log_line_read(const char *bytes, size_t size, struct log_line *line);
 
 /* Which lines are wanted. */

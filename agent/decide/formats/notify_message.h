@@ -23,7 +23,7 @@ struct notify_message {
 
 /* Parses one datagram, ignoring unknown lines. */
 void notify_message_parse(struct notify_message *message, const char *bytes, size_t size);
-/* The same, but keeps what `message` has, unless the datagram has a newer value for it. */
+/* Like notify_message_parse, but keeps the values in `message` that the datagram does not set. */
 void notify_message_merge(struct notify_message *message, const char *bytes, size_t size);
 /* A datagram with the same meaning, except for MAINPID=. For g_free; it may be empty. */
 char *notify_message_format(const struct notify_message *message);

@@ -35,7 +35,7 @@ static void compute_mac(const void *key, size_t key_size, const uint8_t *text, s
     g_assert(code == 0);
 }
 
-/* Of slot and sent_ms. The nonce is its first NONCE_BYTES. */
+/* Computes the MAC of slot and sent_ms. The nonce is its first NONCE_BYTES. */
 static void compute_nonce(const uint8_t *bytes, const struct witness_keys *keys,
                           uint8_t mac[MAC_BYTES])
 {

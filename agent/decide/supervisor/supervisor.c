@@ -148,7 +148,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     g_assert_not_reached();
 }
 
-/* ---------------------------------------------------------------- what is known */
+/* ---------------------------------------------------------------- queries */
 
 uint64_t supervisor_deadline_ms(const struct supervisor *supervisor)
 {
@@ -205,8 +205,8 @@ void supervisor_set_ports(struct supervisor *supervisor, const char *name,
     if (child != NULL) child_set_ports(child, ports, count);
 }
 
-/* A recovered cluster moves an idle child at once. So one that may restart while the registration
- * is under way is not idle. */
+/* A recovered cluster moves an idle child immediately. A child that may restart while the
+ * registration is in progress therefore does not count as idle. */
 static bool is_idle(const struct supervisor *supervisor, const struct child *child)
 {
     if (child_state_is_final(child->state)) return true;

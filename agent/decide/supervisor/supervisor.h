@@ -1,6 +1,7 @@
-/* supervisor.h — decides what happens to the children of one node.
- * Pure: callers bring events and the time in, and carry the effects out (effects.c, or a test).
- * `now_ms` is CLOCK_BOOTTIME, `wall_ms` the time of day since 1970; both in milliseconds. */
+/* supervisor.h — decides what happens to the children of one node. Pure: the caller (effects.c or a
+ * test) supplies events and the time, and carries out the effects.
+ *
+ * `now_ms` is CLOCK_BOOTTIME and `wall_ms` is the time since 1970, both in milliseconds. */
 #ifndef BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_H
 #define BROOD_AGENT_DECIDE_SUPERVISOR_SUPERVISOR_H
 
@@ -13,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Events about a process name it by (name, epoch, incarnation); those of an unknown one are
- * refused. */
+/* Events identify a process by (name, epoch, incarnation). Events for an unknown process are
+ * rejected. */
 enum supervisor_event_kind {
     EVENT_WANT,           /* `assignment`: new, changed, or to be stopped */
     EVENT_DISOWN,         /* (name, epoch) is not ours: kill it, forget it, report nothing */
@@ -39,9 +40,9 @@ enum supervisor_event_kind {
     EVENT_CONFLICT_RESPONSE, /* `response` to EFFECT_CONFLICT_REQUEST */
     EVENT_HANDOFF_DELIVERED, /* `handoff_state_index` was delivered, unless `error_text` */
     EVENT_LEASE,             /* `lease` */
-    EVENT_PREPARE_LEAVE,     /* start nothing any more */
+    EVENT_PREPARE_LEAVE,     /* start no more children */
     EVENT_LEAVE,             /* stop all children, also later ones, within `limit_ms` at most */
-    EVENT_TIMER,             /* the deadline has come */
+    EVENT_TIMER,             /* the deadline has been reached */
 };
 
 struct supervisor_event {
@@ -73,7 +74,7 @@ enum supervisor_effect_kind {
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
     EFFECT_RUNNER_REQUEST,   /* `request` with `value` */
     EFFECT_HANDOFF_REQUEST,  /* request its state; EVENT_HANDOFF_RESPONSE follows */
-    EFFECT_CONFLICT_REQUEST, /* the same, as another has its place: EVENT_CONFLICT_RESPONSE */
+    EFFECT_CONFLICT_REQUEST, /* likewise, for a replaced child: EVENT_CONFLICT_RESPONSE */
     EFFECT_HANDOFF_DELIVER,  /* send it its assignment's state: EVENT_HANDOFF_DELIVERED */
     EFFECT_SAVE,             /* write the record */
     EFFECT_FORGET,           /* remove the record */
@@ -95,7 +96,7 @@ struct supervisor_effect {
     int32_t value;
 };
 
-/* Made and freed by the caller, filled by steps. */
+/* Opened and closed by the caller; supervisor_step appends to it. */
 struct supervisor_effects {
     GArray *items; /* struct supervisor_effect */
 };
@@ -128,7 +129,7 @@ const Brood__Assignment *supervisor_assignment(const struct supervisor *supervis
 const Brood__ChildStatus *supervisor_status(const struct supervisor *supervisor, const char *name);
 /* Which checks the agent should run for a child. */
 enum supervisor_watch {
-    WATCH_NOTHING,   /* no process of it lives */
+    WATCH_NOTHING,   /* no process is alive */
     WATCH_QUIETLY,   /* it lives, but no check applies now */
     WATCH_READINESS, /* it was started: is it ready? */
     WATCH_HEALTH,    /* it runs: is it healthy? */
@@ -145,31 +146,32 @@ struct supervisor_watched supervisor_watched(const struct supervisor *supervisor
 /* The record to keep on disk, packed, for g_free; NULL when the child is not known. */
 uint8_t *supervisor_pack_record(const struct supervisor *supervisor, const char *name,
                                 size_t *size);
-/* The ports that its next process gets; takes effect in the status. Copies. */
+/* Sets the ports for the child's next process in its status. Copies `ports`. */
 void supervisor_set_ports(struct supervisor *supervisor, const char *name,
                           Brood__PortEntry *const *ports, size_t count);
 
-/* Each child in the order of names; `visit` must not step the supervisor. `live` is true while a
- * process of (name, epoch) may live or may be started again: what a registration lists. */
+/* Visits each child, ordered by name. `visit` must not step the supervisor. `live` is true while a
+ * process of (name, epoch) may be alive or may be restarted; a registration lists these children.
+ */
 struct supervisor_child_view {
     const char *name;
     uint64_t epoch; /* of the process that may live, else of the assignment */
     uint32_t incarnation;
     bool live;
-    bool idle;           /* nothing of it lives, or starts without a lease */
+    bool idle;           /* no process is alive, and none would start without a lease */
     bool disowned;       /* being killed; it has no status */
-    bool unkillable;     /* it was killed, and does not end */
-    bool conflict;       /* another has its place: its state is requested before it is killed */
-    uint64_t next_epoch; /* while disowned: of what takes its place; 0: nothing does */
+    bool unkillable;     /* it has not exited after SIGKILL */
+    bool conflict;       /* replaced: its state is requested before it is killed */
+    uint64_t next_epoch; /* while disowned: the epoch that replaces it; 0: none */
     const Brood__ChildStatus *status;
     const Brood__ChildSpec *spec; /* of its assignment; NULL if it has none */
 };
 void supervisor_each(const struct supervisor *supervisor,
                      void (*visit)(const struct supervisor_child_view *view, void *data),
                      void *data);
-/* Is there a process that lives or is being started? */
+/* Whether any process is alive or being started. */
 bool supervisor_any_alive(const struct supervisor *supervisor);
-/* Is there one of this epoch? */
+/* Whether a process of this epoch is alive or being started. */
 bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch);
 size_t supervisor_count(const struct supervisor *supervisor);
 

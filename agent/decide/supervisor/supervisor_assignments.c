@@ -1,11 +1,11 @@
-/* supervisor_assignments.c — events that say what is to run: a new, changed or withdrawn
- * assignment, the acknowledgement of an end, and the node's leave. */
+/* supervisor_assignments.c — handles the events that determine what should run: a new, changed or
+ * withdrawn assignment, the acknowledgement of an exit, and the node's leave. */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "base/message.h"
 #include "model/auth/secrets.h"
 #include "model/spec/spec.h"
 
-/* The first event of an epoch of which nothing lives yet. */
+/* Begins an epoch that has no process yet. */
 static void begin_epoch(struct supervisor *supervisor, struct child *child,
                         const Brood__Assignment *assignment)
 {
@@ -61,7 +61,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     bool was_up = before->want == BROOD__ASSIGNMENT__WANT__UP;
     int64_t limit_ms = assignment_stop_ms(before), shutdown_ms = before->spec->shutdown_ms;
     bool other_signal = g_strcmp0(before->spec->stop_signal, now->spec->stop_signal) != 0;
-    if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop is not taken back */
+    if (!was_up) now->want = BROOD__ASSIGNMENT__WANT__DOWN; /* a stop cannot be cancelled */
     /* An epoch keeps the secrets that it began with. */
     if (secrets_find_missing(before->spec) == NULL) secrets_swap(before->spec, now->spec);
     child->assignment = now;
@@ -76,7 +76,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
         supervisor_stop(supervisor, child);
     } else {
         supervisor_enter(supervisor, child, LIFE_CHANGED);
-        supervisor_await_ready(supervisor, child); /* as its spec says now */
+        supervisor_await_ready(supervisor, child); /* with the new spec */
     }
     if (later && child->state == CHILD_STOPPING && !was_up)
         supervisor_add_effect(supervisor, child, EFFECT_EXTEND)->kill_after_ms = tighter_ms;
@@ -112,7 +112,8 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     if (!supervisor->listed)
         return supervisor_stale(error, name,
                                 "assignment received before the warden listed its processes");
-    /* One that was made just before the leave is reported as ended, so that it moves at once. */
+    /* An assignment made just before the leave is reported as ended, so that the child moves at
+     * once. */
     Brood__Assignment overridden = *assignment;
     if (supervisor->stops_all) {
         override_for_leave(supervisor, &overridden);

@@ -165,7 +165,7 @@ bool child_has_reached(const struct child *child, Brood__RunnerReport__Stage sta
     return child->status->runner == NULL || child->status->runner->stage >= stage;
 }
 
-/* For a new process, which reads its configuration anyway. */
+/* A new process reads its configuration anyway, so a pending reload counts as done. */
 static void reset_runner(struct child *child)
 {
     bool was_requested = child->reload_requested == child->assignment->reload_index;
@@ -200,7 +200,7 @@ bool child_has_conflict_response(const struct child *child)
     return child->status->conflict != NULL && child->status->conflict->index != 0;
 }
 
-/* Clears the hand-off of an epoch that is over. */
+/* Clears the handoff state of the previous epoch. */
 static void forget_handoff(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
@@ -235,7 +235,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     hide_pid(status);
     limits_in_force_clear(status);
     status->has_started_at = status->has_restart_at = FALSE;
-    /* After the loss of its record, only the failures that the servers know count as such. */
+    /* If the record was lost, only the failures that the servers know of count as failures. */
     status->good_ends = incarnation - MIN(assignment->ends, incarnation);
     status->has_good_ends = status->good_ends > 0;
     status->has_epoch = status->has_incarnation = TRUE;
@@ -517,7 +517,7 @@ static void show_running(struct child *child)
 
 bool child_show_unready(struct child *child, const char *why)
 {
-    /* After a restart the reason tells how the previous process ended, which says more. */
+    /* After a restart the reason describes the previous exit, which is more useful. */
     if (child->state != CHILD_STARTING || child->why != NULL) return false;
     g_autofree char *reason = g_strconcat("started, but not ready yet: ", why, NULL);
     if (g_strcmp0(reason, child->status->reason) == 0) return false;

@@ -5,8 +5,9 @@
 
 #define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
 
-/* A lease that has ended still shows that this warden has run since a leader last granted one. So
- * there has been no reboot, leave or shutdown, which the servers would take as proof of death. */
+/* Even an expired lease proves that this warden has been running since the last grant. So there has
+ * been no reboot, leave or shutdown, which the servers would treat as proof that the child is dead.
+ */
 bool supervisor_restarts_without_lease(const struct supervisor *supervisor,
                                        const struct child *child)
 {
@@ -34,7 +35,7 @@ static enum life_event restart_or_wait(const struct supervisor *supervisor,
     return may_start(supervisor, child) ? LIFE_END_RESTART : LIFE_END_WAIT;
 }
 
-/* Retry, or give up? `exit` is already noted. */
+/* Decides between restarting and giving up. `exit` has already been recorded. */
 static enum life_event decide_by_policy(struct supervisor *supervisor, struct child *child,
                                         const struct child_exit *exit)
 {
@@ -86,11 +87,11 @@ static enum life_event decide_next(struct supervisor *supervisor, struct child *
     return child_wants_up(child) ? restart_or_wait(supervisor, child) : LIFE_END_STOPPED;
 }
 
-/* It was stopped for a failed check: however well it ended, that is a failure. */
+/* The child was stopped after a failed check, which is a failure regardless of the exit code. */
 static enum life_event decide_after_check(struct supervisor *supervisor, struct child *child)
 {
     child_note_failed_check(child);
-    /* A runner could not execute it: as in supervisor_decide_not_started. */
+    /* If a runner could not execute the program, decide as supervisor_decide_not_started does. */
     bool may_pass = child->failing == BROOD__CHILD_STATUS__FAILURE__HOOK ||
                     child->failing == BROOD__CHILD_STATUS__FAILURE__CRASH ||
                     child->failing == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
@@ -100,7 +101,7 @@ static enum life_event decide_after_check(struct supervisor *supervisor, struct 
                             &(struct child_exit){.known = true, .started = true, .code = -1});
 }
 
-/* The child is not to blame for this end, so it counts towards no back-off and no limit. */
+/* The child did not cause this exit, so it counts towards neither the back-off nor any limit. */
 static enum life_event decide_interrupted(const struct supervisor *supervisor, struct child *child)
 {
     child_note_good_end(child);
@@ -138,7 +139,8 @@ enum life_event supervisor_decide_not_started(struct supervisor *supervisor, str
         return LIFE_END_WAIT;
     }
     child_note_failure(child, failure);
-    /* If it has run in this epoch, the spec is right, and what is missing now may come back. */
+    /* If the child has already run in this epoch, the spec is valid and the failure may be
+     * temporary. */
     if (!failure->retry && !child->status->has_started_at) return LIFE_END_FAILED;
     return decide_by_policy(supervisor, child, &(struct child_exit){.known = true, .code = -1});
 }

@@ -23,7 +23,7 @@ static void keep_response(struct supervisor *supervisor, struct child *child,
     supervisor_save_and_report(supervisor, child);
 }
 
-/* A state that its process is to be given, once, when it is ready. */
+/* Delivers a pending state to the process, once, when the process is ready. */
 static void follow_delivery(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
@@ -40,7 +40,7 @@ static void follow_request(struct supervisor *supervisor, struct child *child)
     const Brood__Assignment *assignment = child->assignment;
     uint64_t responded = child->status->handoff != NULL ? child->status->handoff->index : 0;
     if (responded != assignment->handoff)
-        g_clear_pointer(&child->status->handoff, message_free); /* its response is known */
+        g_clear_pointer(&child->status->handoff, message_free); /* already acknowledged */
     if (assignment->handoff == 0 || responded == assignment->handoff || !child_wants_up(child))
         return;
     /* Request it only once: a response always comes, even if the process dies. */
@@ -64,9 +64,10 @@ void supervisor_follow_handoff(struct supervisor *supervisor, struct child *chil
     follow_request(supervisor, child);
 }
 
-/* ---------------------------------------------------------------- two that live at once */
+/* ---------------------------------------------------------------- conflicts between two instances
+ */
 
-/* Also in the record, so that the next agent does not restart the child. */
+/* The conflict is also saved in the record, so that the next agent does not restart the child. */
 static void keep_conflict(struct supervisor *supervisor, struct child *child,
                           const Brood__HandoffResponse *response, bool responded)
 {

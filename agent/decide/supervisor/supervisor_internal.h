@@ -9,15 +9,15 @@
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "base/error.h"
 
-/* The newest epoch that is over here. */
+/* The newest epoch of a name that has ended on this node. */
 struct ended_epoch {
     uint64_t epoch;
-    uint32_t resume_after; /* not 0: it may go on after this incarnation, whose record was lost */
+    uint32_t resume_after; /* not 0: it may resume after this incarnation (record lost) */
 };
 
 struct supervisor {
     GTree *children;          /* name → struct child, owned */
-    GTree *deadlines;         /* those that have one, soonest first */
+    GTree *deadlines;         /* children with a deadline, earliest first */
     GTree *waiting;           /* name → struct child: start them when the lease allows it */
     GHashTable *ended_epochs; /* name → struct ended_epoch */
     GPtrArray *gone;          /* freed at the next step: effects may still name them */
@@ -25,10 +25,10 @@ struct supervisor {
     size_t alive;
     bool listed;              /* the warden has listed its processes; nothing starts before that */
     bool leaving;             /* nothing starts any more */
-    bool stops_all;           /* the leave has gone on to stop the children */
+    bool stops_all;           /* the leave has begun to stop the children */
     int64_t leave_limit_ms;   /* how long a child may take to stop then */
     uint64_t leave_end_ms;    /* no extension goes beyond this */
-    uint64_t now_ms, wall_ms; /* of the step under way */
+    uint64_t now_ms, wall_ms; /* of the current step */
     struct supervisor_effects *effects;
 };
 
@@ -58,7 +58,7 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
 struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
 /* Every transition of the life table goes through here. An impossible event aborts. */
 void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
-/* Stops a child whose assignment says so. One that is ready first gets its stop_delay_ms. */
+/* Stops a child as its assignment requests. A ready child first waits for stop_delay_ms. */
 void supervisor_stop(struct supervisor *supervisor, struct child *child);
 void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
                              uint64_t deadline_ms);
@@ -66,7 +66,7 @@ void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
 void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
 /* Delivers the assignment's signal once, after exec. */
 void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child);
-/* Remembers that the child's epoch is over on this node. */
+/* Records that the child's epoch has ended on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
 
 /* supervisor_decisions.c: each chooses the event to look up in the table. */

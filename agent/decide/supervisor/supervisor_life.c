@@ -89,7 +89,7 @@ static const struct life_rule rules[CHILD_STATES][LIFE_EVENTS] = {
         [LIFE_END_STOPPED]     = TO(STOPPED, ACTION_SAVE | ACTION_REPORT),
     },
     [CHILD_STOPPING] = {
-        [LIFE_CHANGED]         = TO(STOPPING, 0), /* a stop is never taken back */
+        [LIFE_CHANGED]         = TO(STOPPING, 0), /* a stop cannot be cancelled */
         [LIFE_WANT_DOWN]       = TO(STOPPING, ACTION_SAVE | ACTION_STOP),
         [LIFE_DISOWNED]        = TO(DISOWNED, ACTION_FORGET | ACTION_KILL),
         [LIFE_EXECUTED]        = TO(STOPPING, 0),

@@ -6,18 +6,18 @@
 #include <stdbool.h>
 
 enum child_state {
-    CHILD_NEW,      /* just made; the first event decides */
+    CHILD_NEW,      /* just created; the first event sets the state */
     CHILD_RECALLED, /* known from the disk; the warden has not yet reported whether it lives */
     CHILD_WAITING,  /* should be started; the lease does not allow it */
     CHILD_STARTING,
     CHILD_RUNNING,
     CHILD_DELAYING, /* it has left discovery, and is stopped after stop_delay_ms */
     CHILD_STOPPING,
-    CHILD_UNHEALTHY, /* it failed a check and is being stopped, to go on by policy */
+    CHILD_UNHEALTHY, /* failed a check; being stopped, then the restart policy applies */
     CHILD_ENDING,    /* the main process has ended, the rest is being killed */
     CHILD_BACKOFF,
     CHILD_DISOWNED, /* being killed; another epoch may be waiting for its place */
-    /* From here on nothing lives, and nothing will be started under this epoch. */
+    /* In the following states no process is alive, and none will be started in this epoch. */
     CHILD_STOPPED,
     CHILD_COMPLETED,
     CHILD_FAILED,
@@ -34,7 +34,7 @@ enum life_event {
     LIFE_CHANGED, /* still wanted, with other details */
     LIFE_WANT_DOWN,
     LIFE_DELAY_STOP, /* it is to stop, but not yet */
-    LIFE_REFUSED,    /* its epoch is over here */
+    LIFE_REFUSED,    /* its epoch has already ended on this node */
     LIFE_DISOWNED,
     LIFE_EXECUTED, /* but not yet ready */
     LIFE_READY,
@@ -45,8 +45,8 @@ enum life_event {
     LIFE_ADOPT_STOPPING,
     LIFE_ADOPT_UNHEALTHY, /* it lives, and had failed a check */
     LIFE_ADOPT_STOP,      /* it lives, and was to be stopped */
-    LIFE_ADOPT_KILL,      /* a process lives that is not the one we know */
-    LIFE_END_RETRY,       /* nothing of it lives any more, and: it is to start again later */
+    LIFE_ADOPT_KILL,      /* a live process does not match the record */
+    LIFE_END_RETRY,       /* all processes have exited, and: restart later */
     LIFE_END_RESTART,     /* … now */
     LIFE_END_WAIT,        /* … as soon as the lease allows it */
     LIFE_END_STOPPED,     /* … it was asked to stop */
@@ -54,7 +54,7 @@ enum life_event {
     LIFE_END_FAILED,
     LIFE_END_EXHAUSTED,
     LIFE_END_FENCED,
-    LIFE_END_GONE, /* … it was disowned, and nothing waits for its place */
+    LIFE_END_GONE, /* … it was disowned, and no other epoch is waiting */
     LIFE_ACKNOWLEDGED,
     LIFE_EVENTS
 };
@@ -78,9 +78,9 @@ struct life_rule {
 const struct life_rule *life_rule(enum child_state state, enum life_event event);
 const char *child_state_name(enum child_state state);
 const char *life_event_name(enum life_event event);
-/* Nothing lives and nothing will be started under this epoch. */
+/* Whether no process is alive and none will be started in this epoch. */
 bool child_state_is_final(enum child_state state);
-/* A process lives, or may. */
+/* Whether a process is, or may be, alive. */
 bool child_state_is_alive(enum child_state state);
 
 #endif

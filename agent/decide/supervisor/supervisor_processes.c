@@ -108,7 +108,7 @@ static bool step_status_text(struct supervisor *supervisor, struct child *child,
     return true;
 }
 
-/* All that we can do is report it. */
+/* An unkillable process can only be reported. */
 static void step_unkillable(struct supervisor *supervisor, struct child *child)
 {
     child->unkillable = true;
@@ -117,7 +117,8 @@ static void step_unkillable(struct supervisor *supervisor, struct child *child)
     else if (child->unwanted) supervisor_add_effect(supervisor, child, EFFECT_REPORT_STUCK);
 }
 
-/* The program has ended unasked. The child is not ready any more, though its runner lives on. */
+/* The program has exited on its own. The child is no longer ready, although its runner is still
+ * alive. */
 static void note_ending(struct supervisor *supervisor, struct child *child)
 {
     const char *left = child->status->runner->left;
@@ -137,11 +138,11 @@ static bool step_runner(struct supervisor *supervisor, struct child *child,
         return supervisor_stale(error, child->name, "unexpected runner report");
     if (status->runner->main_pid == 0 && report->main_pid > 0) {
         MESSAGE_SET(status, started_at, supervisor->wall_ms);
-        child->started_ms = supervisor->now_ms; /* slow hooks do not make a long run */
+        child->started_ms = supervisor->now_ms; /* time spent in hooks is not run time */
     }
     message_free(status->runner);
     status->runner = message_copy(&report->base);
-    /* They must outlast this report, which the next start replaces. */
+    /* The marks must outlive this report, which the next start replaces. */
     if (report->n_marks > 0) DATA_MARKS_COPY(status, report);
     if (child->state != CHILD_STARTING && child->state != CHILD_RUNNING) return true;
     if (report->has_failure) {
@@ -233,7 +234,7 @@ static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
         if (child->next->epoch == event->epoch)
             child->next_incarnation = MAX(child->next_incarnation, event->incarnation);
     } else {
-        child->state = CHILD_NEW; /* an end that its record claims did not happen */
+        child->state = CHILD_NEW; /* the record wrongly says that it has ended */
         child->unrecorded = true;
     }
     child->live_epoch = event->epoch;
@@ -242,7 +243,8 @@ static void adopt_to_kill(struct supervisor *supervisor, struct child *child,
     supervisor_enter(supervisor, child, LIFE_ADOPT_KILL);
 }
 
-/* Had the previous agent handled this end? It had if the record shows any later step. */
+/* Whether the previous agent already handled this exit, which is so if the record shows any later
+ * step. */
 static bool is_dealt_with(const struct child *child, const struct supervisor_event *event)
 {
     if (child == NULL) return false;

@@ -99,7 +99,7 @@ static void follow_reload(struct supervisor *supervisor, struct child *child)
     const Brood__Reload *reload = spec_reload(child->assignment->spec);
     const Brood__RunnerReport *runner = reload->n_commands > 0 ? child->status->runner : NULL;
     uint64_t index = child->assignment->reload_index;
-    int32_t number = (int32_t)(index % INT32_MAX) + 1; /* what a signal can carry, and not 0 */
+    int32_t number = (int32_t)(index % INT32_MAX) + 1; /* fits in a signal's value, and is not 0 */
     if (runner != NULL && runner->reloaded != (uint32_t)number) {
         if (child->reload_requested != index)
             request_runner(supervisor, child, RUNNER_RELOAD, number);
@@ -107,7 +107,7 @@ static void follow_reload(struct supervisor *supervisor, struct child *child)
         return;
     }
     child_note_reload(child, runner != NULL ? runner->reload_trouble : NULL);
-    /* Before the record: if the agent dies in between, two reloads are better than none. */
+    /* Signal before saving: if the agent dies in between, two reloads are better than none. */
     if (child->status->reload_trouble == NULL && reload->signal != NULL)
         supervisor_add_effect(supervisor, child, EFFECT_SIGNAL)->signal =
             signal_from_name(reload->signal);
