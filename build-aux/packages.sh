@@ -4,7 +4,7 @@
 # To build and to run the examples.
 packages_build="libc6-dev ca-certificates $(build-aux/needs debian | tr '\n' ' ')"
 # For the tests besides.
-packages_test="curl jq wrk python3-yaml python3-jsonschema check bind9-dnsutils man-db clang binutils openssl xz-utils zstd shellcheck flake8 iproute2 nftables tcpdump tzdata"
+packages_test="curl jq wrk python3-yaml python3-jsonschema check bind9-dnsutils man-db clang binutils patchelf openssl xz-utils zstd shellcheck flake8 iproute2 nftables tcpdump tzdata"
 # For the suites `format`, `format-python`, `web` and `openapi`, which are skipped where these cannot be installed.
 packages_format="clang-format-19"
 packages_format_python="black"

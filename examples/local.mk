@@ -15,7 +15,7 @@ EXTRA_DIST += examples/hello.json.in examples/hello-node.json.in
 
 examplescidir = $(examplesdir)/ci
 dist_examplesci_DATA = examples/ci/github-actions.yml examples/ci/gitlab-ci.yml
-dist_examplesci_SCRIPTS = examples/ci/package.sh examples/ci/release-with-curl.sh examples/ci/shop.py
+dist_examplesci_SCRIPTS = examples/ci/install-brood.sh examples/ci/package.sh examples/ci/release-with-curl.sh examples/ci/shop.py
 examplesdeploydir = $(examplescidir)/deploy
 dist_examplesdeploy_DATA = examples/ci/deploy/shop.yaml
 

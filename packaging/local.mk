@@ -17,9 +17,10 @@ CLEANFILES += $(nodist_systemdunit_DATA) $(nodist_sysusers_DATA) $(nodist_tmpfil
 EXTRA_DIST += packaging/systemd/brood-server.service.in packaging/systemd/brood-agent.service.in \
 	packaging/sysusers.d/brood.conf.in packaging/tmpfiles.d/brood.conf.in packaging/server.conf.in packaging/agent.conf.in
 
+# $(call fill_in,BINDIR,SYSCONFDIR,STATEDIR,DOCDIR) TEMPLATE
+fill_in = sed -e 's|[@]bindir[@]|$(1)|' -e 's|[@]sysconfdir[@]|$(2)|' -e 's|[@]statedir[@]|$(3)|' -e 's|[@]docdir[@]|$(4)|'
 packaging/%: $(srcdir)/packaging/%.in Makefile
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && sed -e 's|[@]bindir[@]|$(bindir)|' -e 's|[@]sysconfdir[@]|$(sysconfdir)|' \
-		-e 's|[@]statedir[@]|$(statedir)|' -e 's|[@]docdir[@]|$(docdir)|' $< > $@.new && mv $@.new $@
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(call fill_in,$(bindir),$(sysconfdir),$(statedir),$(docdir)) $< > $@.new && mv $@.new $@
 
 # Settings that somebody has changed are neither replaced nor removed.
 install-settings: $(SETTINGS)
@@ -42,6 +43,26 @@ deb: dist
 		sed -i 's|[@]VERSION[@]|$(PACKAGE_VERSION)|' debian/changelog && \
 		env -u MAKEFLAGS -u MAKELEVEL -u MFLAGS LIBRAFT="$(if $(filter /%,$(LIBRAFT_PREFIX)),,../../)$(LIBRAFT_PREFIX)" dpkg-buildpackage -b -us -uc
 	rm -rf deb/$(distdir)
+
+# The relocatable binary archive, in archive/. Its layout does not depend on the directories that were given to configure.
+OLDEST_GLIBC = 2.36
+archive_root = archive/$(distdir)-linux-$(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
+archive_parts = install-binPROGRAMS install-pkglibexecPROGRAMS install-manual install-nobase_docDATA install-libraft_noticeDATA \
+	install-dist_bashcompletionDATA install-dist_zshcompletionDATA install-dist_fishcompletionDATA install-dist_prometheusDATA
+archive_system = $(archive_root)/share/brood/system
+fill_in_for_opt = $(call fill_in,/opt/brood/bin,/etc,/var/lib,/opt/brood/share/doc/brood)
+EXTRA_DIST += packaging/archive
+archive: $(BUILT_SOURCES)
+	$(MAKE) $(AM_MAKEFLAGS) $(bin_PROGRAMS) $(pkglibexec_PROGRAMS)
+	rm -rf archive && $(MKDIR_P) $(archive_system)
+	$(MAKE) $(AM_MAKEFLAGS) --silent $(archive_parts) DESTDIR=$(archive_root) bindir=/bin libexecdir=/libexec datadir=/share \
+		mandir=/share/man docdir=/share/doc/brood >/dev/null
+	for file in $(nodist_systemdunit_DATA) $(SETTINGS); do \
+		$(fill_in_for_opt) $(srcdir)/$$file.in >$(archive_system)/$${file##*/} || exit 1; done
+	for kind in sysusers tmpfiles; do \
+		$(fill_in_for_opt) $(srcdir)/packaging/$$kind.d/brood.conf.in >$(archive_system)/$$kind.conf || exit 1; done
+	$(srcdir)/packaging/archive $(archive_root) $(OLDEST_GLIBC)
+
 clean-local:
-	rm -rf deb
-.PHONY: deb
+	rm -rf deb archive
+.PHONY: deb archive

@@ -31,7 +31,7 @@ check-local:
 	@echo "error: Check is missing (Debian: check): no unit test was built. Install it, then configure again" >&2; exit 1
 endif
 EXTRA_DIST += tests/coverage tests/lib/timeout.h tests/integration/guard_removed \
-	tests/system/architectures/run tests/system/daemons/run tests/system/examples/check tests/system/fresh/boot tests/system/fresh/run tests/system/import tests/system/notify/run tests/system/schedules/compare \
+	tests/system/architectures/run tests/system/archive tests/system/daemons/run tests/system/examples/check tests/system/fresh/boot tests/system/fresh/run tests/system/import tests/system/notify/run tests/system/schedules/compare \
 	tests/system/proxy/nginx tests/system/shipping/run \
 	tests/system/openapi tests/system/operating/run tests/system/packages/run tests/vm/run \
 	$(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py $(srcdir)/tests/system/e2e/*/*.py)

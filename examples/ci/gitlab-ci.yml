@@ -1,6 +1,17 @@
 # .gitlab-ci.yml
-# The runner has brood installed and reaches the servers. The project's CI/CD variables are BROOD_ADDR
-# (all servers, separated by commas), BROOD_CACERT (of the type "file") and BROOD_TOKEN (masked, protected).
+# The runner must be able to reach the servers. Define these CI/CD variables in the project's settings:
+#   BROOD_ADDR              all servers, separated by commas
+#   BROOD_CACERT            the cluster's ca.pem, as a variable of the type "file"
+#   BROOD_TOKEN             the pipeline's token; masked and protected
+#   BROOD_ARCHIVE_URL       where you keep brood's binary archive
+#   BROOD_ARCHIVE_SHA256    the checksum of that archive
+default:
+  image: buildpack-deps:trixie-curl  # any image with curl and glibc 2.36 or later
+  before_script:
+    - brood_directory=$(mktemp -d)
+    - sh install-brood.sh "$brood_directory"
+    - export PATH="$brood_directory/bin:$PATH"
+
 check:
   stage: test
   rules:

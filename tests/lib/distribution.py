@@ -23,8 +23,8 @@ def debootstrap(release, tree, packages):
     script = f"/usr/share/debootstrap/scripts/{release}"
     if not os.path.exists(script):  # the release is newer than this machine's debootstrap
         script = "/usr/share/debootstrap/scripts/sid"
-    include = "--include=" + ",".join(packages)
-    call("debootstrap", "--variant=minbase", include, release, str(tree), mirror(), script)
+    include = ["--include=" + ",".join(packages)] if packages else []
+    call("debootstrap", "--variant=minbase", *include, release, str(tree), mirror(), script)
 
 
 def newer_package(package, directory):

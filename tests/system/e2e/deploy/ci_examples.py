@@ -1,12 +1,14 @@
-"""The commands of docs/tutorials/deploying.md and the shell parts of examples/ci, as they are written. Only
-stable_ms and the user differ."""
+"""The commands of docs/tutorials/deploying.md and the shell parts of examples/ci, as they are
+written. Only stable_ms and the user differ."""
 
 import getpass
+import hashlib
 import os
 import pathlib
 import re
 import shutil
 import subprocess
+import tarfile
 
 from harness import ROOT, expect, expect_equal, scenario
 from programs import fetch
@@ -17,12 +19,12 @@ def hurried(text):
 
 
 def shell(cluster, folder, script, code=0, **variables):
-    environment = dict(
-        os.environ,
-        PATH=f"{cluster.build}:{os.environ['PATH']}",
-        BROOD_ADDR=cluster.url(),
+    environment = {
+        **os.environ,
+        "PATH": f"{cluster.build}:{os.environ['PATH']}",
+        "BROOD_ADDR": cluster.url(),
         **variables,
-    )
+    }
     done = subprocess.run(
         ["sh", "-ec", script],
         cwd=folder,
@@ -37,11 +39,36 @@ def shell(cluster, folder, script, code=0, **variables):
     return done.stdout
 
 
+def archive_variables(cluster):
+    """Creates an archive with the layout of `make archive`, whose bin/brood is a link to the
+    program under test. tests/system/archive tests the real archive."""
+    path = pathlib.Path(cluster.directory, "brood.tar.gz")
+    link = tarfile.TarInfo("brood-0-linux/bin/brood")
+    link.type, link.linkname = tarfile.SYMTYPE, os.path.abspath(cluster.brood)
+    with tarfile.open(path, "w:gz") as archive:
+        archive.addfile(link)
+    return {
+        "BROOD_ARCHIVE_URL": path.absolute().as_uri(),
+        "BROOD_ARCHIVE_SHA256": hashlib.sha256(path.read_bytes()).hexdigest(),
+    }
+
+
+# What GitHub's runner does before each step. The job starts without BROOD_CACERT.
+GITHUB_STEP = """
+unset BROOD_CACERT
+touch "$GITHUB_ENV" "$GITHUB_PATH"
+set -a; . "$GITHUB_ENV"; set +a
+PATH=$(tail -n 1 "$GITHUB_PATH"):$PATH
+"""
+
+
 @scenario(servers=1, seconds=90)
 def the_page_on_deploying_does_what_it_says(cluster):
     script = "".join(
         re.findall(
-            r"```sh\n(.*?)```", (ROOT / "docs/tutorials/deploying.md").read_text(encoding="utf-8"), re.DOTALL
+            r"```sh\n(.*?)```",
+            (ROOT / "docs/tutorials/deploying.md").read_text(encoding="utf-8"),
+            re.DOTALL,
         )
     )
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
@@ -67,17 +94,37 @@ def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
         yaml.safe_load((folder / name).read_text())
         for name in ("github-actions.yml", "gitlab-ci.yml")
     )
+    before_script = gitlab.pop("default")["before_script"]
+    archive = archive_variables(cluster)
+    said = shell(
+        cluster,
+        folder,
+        "sh install-brood.sh wrong",
+        1,
+        **{**archive, "BROOD_ARCHIVE_SHA256": "0" * 64},
+    )
+    expect("does not match" in said and not (folder / "wrong").exists(), said)
     scripts = {
         "a"
         * 40: [
-            step["run"] for job in github["jobs"].values() for step in job["steps"] if "run" in step
+            GITHUB_STEP + step["run"]
+            for job in github["jobs"].values()
+            for step in job["steps"]
+            if "run" in step
         ],
-        "b" * 40: ["\n".join(job["script"]) for job in gitlab.values()],
+        "b" * 40: ["\n".join(before_script + job["script"]) for job in gitlab.values()],
         "c" * 40: ['sh package.sh "$COMMIT"; sh release-with-curl.sh "$COMMIT"'],
     }
 
     def run(commit, code):
         variables = {
+            "PATH": os.environ["PATH"],  # without brood
+            "TMPDIR": str(folder),
+            **archive,
+            "BROOD_CA": pathlib.Path(cluster.environment["BROOD_CACERT"]).read_text(),
+            "RUNNER_TEMP": str(folder),
+            "GITHUB_ENV": str(folder / "github-env"),
+            "GITHUB_PATH": str(folder / "github-path"),
             "GITHUB_SHA": commit,
             "GITHUB_ACTOR": "ann",
             "GITHUB_STEP_SUMMARY": "summary.md",
