@@ -417,18 +417,29 @@ static char **warden_arguments(const char *warden, const char *program)
     return (char **)g_ptr_array_free(arguments, FALSE);
 }
 
-/* Finds both programs; false after an error message. */
-static bool make_warden_arguments(char ***arguments)
+/* Returns the absolute path by which this program was started, for g_free. Symbolic links stay
+ * unresolved, so that a reload follows a link that has been switched to a new release. */
+static char *started_path(GError **error)
+{
+    g_autofree char *found = g_find_program_in_path(program_invocation_name);
+    g_autofree char *path = found != NULL ? g_canonicalize_filename(found, NULL) : NULL;
+    struct stat named, running;
+    bool is_this_program = path != NULL && stat(path, &named) == 0 &&
+                           stat("/proc/self/exe", &running) == 0 &&
+                           named.st_dev == running.st_dev && named.st_ino == running.st_ino;
+    return is_this_program ? g_steal_pointer(&path) : g_file_read_link("/proc/self/exe", error);
+}
+
+/* `program` is the path by which the warden starts the agent. Returns false after an error
+ * message. */
+static bool make_warden_arguments(const char *program, char ***arguments)
 {
     g_autoptr(GError) error = NULL;
-    g_autofree char *program = g_file_read_link("/proc/self/exe", &error);
-    g_autofree char *warden = program == NULL ? NULL : find_warden(&error);
+    g_autofree char *warden = find_warden(&error);
     if (warden == NULL) {
         command_fail(EXIT_FAILED, "%s", error->message);
         return false;
     }
-    /* The warden may have restarted a program whose file was replaced. */
-    if (g_str_has_suffix(program, " (deleted)")) *strrchr(program, ' ') = '\0';
     *arguments = warden_arguments(warden, program);
     return true;
 }
@@ -454,7 +465,10 @@ static int run_agent(const struct invocation *call)
     if (options.log_group != NULL) warn_of_closed_directories(options.data_dir);
     int exit_code = node_join(options.name, options.data_dir, options.join_token_file);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (!make_warden_arguments(&arguments)) return EXIT_FAILED;
+    g_autoptr(GError) error = NULL;
+    g_autofree char *program = started_path(&error);
+    if (program == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    if (!make_warden_arguments(program, &arguments)) return EXIT_FAILED;
     log_flush();
     execv(arguments[0], arguments);
     exit_code = command_fail(EXIT_FAILED, "start %s: %s", arguments[0], g_strerror(errno));
@@ -537,7 +551,8 @@ static int run_agent_worker(const struct invocation *call)
     if (!prepare_options()) return EXIT_USAGE;
     g_autofree char *token = NULL;
     if (!node_token_read(options.data_dir, &token)) return EXIT_FAILED;
-    if (!make_warden_arguments(&warden)) return EXIT_FAILED;
+    /* The warden passes the installed path as argv[0], also when it runs the previous binary. */
+    if (!make_warden_arguments(program_invocation_name, &warden)) return EXIT_FAILED;
     signal(SIGPIPE, SIG_IGN);
     g_autofree char *libexec = g_path_get_dirname(warden[0]);
     g_autofree char *unpacker = g_build_filename(libexec, "brood-unpack", NULL);
