@@ -20,19 +20,19 @@
 #define PIECE_BYTES ((size_t)1024 * 1024)
 #define LEFT_BEHIND_S 3600
 #define POLL_MS 500
-#define RETRY_MS 60000 /* after one could not be stored */
+#define RETRY_MS 60000 /* after a backup has failed */
 #define SLOW_MS 60000  /* a disk that takes longer counts as an error */
 
-/* It may outlive its owner. */
+/* A job may outlive its owner. */
 struct job {
     struct backups *owner;
     gint cancelled; /* atomic */
     struct backup_options options;
     char *folder;
-    bool stores;                /* else it only finds the newest one */
+    bool stores;                /* false: only find the newest backup */
     struct snapshot_file *copy; /* the thread frees it: as many records as there are children */
     uint64_t at_ms;
-    /* Once it is over: */
+    /* Results, valid once the job has finished: */
     uint64_t newest_ms;
     GError *error;
 };
@@ -43,10 +43,10 @@ struct backups {
     struct backup_options options;
     uv_timer_t timer;
     struct job_pool *pool;
-    struct job *job;               /* that is under way; or NULL */
+    struct job *job;               /* in progress, or NULL */
     uint64_t job_since_ms;         /* by the loop's clock */
-    bool listed;                   /* since it leads: newest_ms is known */
-    uint64_t newest_ms, failed_ms; /* since 1970; 0: none, it has not */
+    bool listed;                   /* newest_ms is known for this leadership */
+    uint64_t newest_ms, failed_ms; /* since 1970; 0: never */
     struct backup_status published;
 };
 
@@ -58,7 +58,7 @@ static char *name_of(uint64_t at_ms)
     return g_date_time_format(at, PREFIX "%Y%m%dT%H%M%SZ" SUFFIX);
 }
 
-/* 0: it is no copy. */
+/* Returns 0 if `name` is not the name of a backup. */
 static uint64_t time_of(const char *name)
 {
     if (!g_str_has_prefix(name, PREFIX) || !g_str_has_suffix(name, SUFFIX)) return 0;
@@ -68,7 +68,7 @@ static uint64_t time_of(const char *name)
     return at == NULL ? 0 : (uint64_t)g_date_time_to_unix(at) * 1000;
 }
 
-/* The names of the copies, oldest first; NULL: it cannot be read. */
+/* The names of the backups, oldest first; NULL if the directory cannot be read. */
 static GPtrArray *list(const char *folder, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(folder, 0, error);
@@ -89,7 +89,7 @@ bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error)
     return true;
 }
 
-/* It may be the disk of the server's own log. */
+/* The server's own log may be on the same disk. */
 static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
 {
     struct statvfs disk;
@@ -103,8 +103,8 @@ static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
                      (double)free_bytes / 1048576.0, (double)reserve / 1048576.0);
 }
 
-/* Stores a copy of `at_ms`, and leaves at least as much free as disk_reserve_bytes says. Stops when
- * `*ends` is set (atomically), as if it had failed. */
+/* Stores the backup for `at_ms`, leaving at least disk_reserve_bytes free. Fails as soon as
+ * `*cancelled` is set (atomically). */
 static bool add_file(const char *folder, uint64_t at_ms, struct snapshot_file *copy,
                      int64_t disk_reserve, const gint *cancelled, GError **error)
 {
@@ -168,7 +168,7 @@ static void job_run(void *data)
         good = add_file(job->folder, job->at_ms, job->copy, job->options.disk_reserve,
                         &job->cancelled, &job->error);
         if (good) job->newest_ms = job->at_ms;
-        /* Only now: the older ones are all there is until a new one is whole. */
+        /* Prune only after the new backup is complete. */
         if (good) backups_prune(job->folder, job->at_ms, job->options.keep, &job->error);
     }
     g_clear_pointer(&job->copy, snapshot_file_free);
@@ -215,18 +215,18 @@ static void job_finish(struct backups *backups)
         backups->failed_ms = clock_wall_ms();
     }
     backups->newest_ms = job->newest_ms;
-    /* Listing the folder does not clear a failure: only a stored copy does. */
+    /* A successful listing does not clear a failure; only a stored backup does. */
     if (job->error != NULL || job->stores || backups->published.error[0] == '\0')
         publish(backups, job->error != NULL ? job->error->message : "");
 }
 
-/* Also when the clock has been put back before that moment. */
+/* Also true if the clock has been set back to before `since_ms`. */
 static bool is_over(uint64_t since_ms, uint64_t wait_ms)
 {
     return clock_wall_ms() - since_ms >= wait_ms;
 }
 
-/* The job goes on: nothing can end a thread that waits for a disk. */
+/* The job continues, because a thread that waits for a disk cannot be interrupted. */
 static void publish_if_slow(struct backups *backups)
 {
     uint64_t limit_ms = MIN(SLOW_MS, backups->options.every_ms);
@@ -250,7 +250,7 @@ static void on_tick(uv_timer_t *timer)
     struct backups *backups = timer->data;
     struct server_status status;
     server_status_get(backups->plane->status, &status);
-    if (!status.leads) { /* another server may add copies to this folder */
+    if (!status.leads) { /* another server may add backups to this directory */
         backups->listed = false;
         backups->failed_ms = 0;
         if (backups->published.error[0] != '\0' || backups->published.newest_ms != 0)

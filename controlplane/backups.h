@@ -1,10 +1,9 @@
-/* backups.h — while this server leads, it keeps backups of the state in a folder: a new one
- * every so often, and the oldest goes once a new one is stored whole.
+/* backups.h — the leader writes periodic backups of the state to a directory. The oldest backup is
+ * deleted once a new one is complete.
  *
- * The leader alone has all that was acknowledged. So all servers may be given one folder on a disk
- * that they share; with folders of their own, each has the copies of when it led. Loop thread only;
- * the folder is left to a thread that nothing waits for, so that a disk that hangs holds nobody up.
- */
+ * Only the leader is certain to have every acknowledged write. The servers may share one directory;
+ * with separate directories, each holds the backups from when its server was the leader. Loop
+ * thread only. File I/O runs in a detached thread, so a hung disk blocks nothing else. */
 #ifndef BROOD_CONTROLPLANE_BACKUPS_H
 #define BROOD_CONTROLPLANE_BACKUPS_H
 
@@ -12,15 +11,15 @@
 #include <uv.h>
 
 struct backup_options {
-    const char *folder; /* must be there: it is never made; NULL: none */
+    const char *folder; /* must exist; NULL: no backups */
     uint64_t every_ms;
     unsigned keep;
-    int64_t disk_reserve; /* as disk_reserve_bytes has it: so much is left free there */
-    const char *version;  /* of brood; must stay for good */
+    int64_t disk_reserve; /* space to leave free; see disk_reserve_bytes */
+    const char *version;  /* of brood; a static string */
 };
 
 struct backups;
-/* NULL without a folder. */
+/* Returns NULL if no directory is configured. */
 struct backups *backups_open(uv_loop_t *loop, struct controlplane *plane, uint64_t server_id,
                              const struct backup_options *options);
 /* Once the loop has closed its handles, call backups_free. Accepts NULL. */
@@ -29,13 +28,14 @@ void backups_free(struct backups *copies);
 
 /* ---- The files, such as brood-20261121T232808Z.snapshot. These block; any thread. */
 
-/* Finds when the newest copy was made: milliseconds since 1970; 0: there is none. False: the folder
- * cannot be read. It is never made: where a disk is not mounted, its folder is missing. */
+/* Finds the time of the newest backup, in milliseconds since 1970, or 0 if there is none. Returns
+ * false if the directory cannot be read. The directory is never created, because a missing one may
+ * mean that its disk is not mounted. */
 bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error);
 
-/* Removes copies until there are `keep` (1 or more), and what copies that were interrupted an hour
- * ago or longer have left. The one of `at_ms` has just been made, and stays. Those of a later time
- * go first, since a clock was wrong when they were made; then the oldest. */
+/* Deletes backups until `keep` (at least 1) remain, and partial files that are at least an hour
+ * old. The backup of `at_ms` was just written and is kept. Backups with a later time are deleted
+ * first, because a clock was wrong when they were written; then the oldest. */
 bool backups_prune(const char *folder, uint64_t at_ms, unsigned keep, GError **error);
 
 #endif

@@ -12,7 +12,7 @@ static void publish(const struct controlplane *plane)
         server_status_publish(plane->status, plane->node, plane->options.watch);
 }
 
-/* Without an event's reason, which may quote a child. */
+/* Omits the event's reason, which may quote a child's output. */
 static void trace_event(const struct event *event)
 {
     if (event->topic == BROOD__EVENT__TOPIC__NODE) {

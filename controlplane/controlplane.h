@@ -13,7 +13,7 @@
 struct controlplane_options {
     uint64_t server_id;
     int64_t lease_ms;              /* of a new cluster */
-    bool lease_given;              /* by the operator: report it if the cluster has another */
+    bool lease_given;              /* by the operator; warn if the cluster's lease differs */
     struct loop_watch *watch;      /* may be NULL */
     void (*recovered)(void *data); /* see raft_node_hooks */
     void *data;
@@ -31,7 +31,7 @@ struct controlplane {
     struct raft_node *node;
     uv_prepare_t turn;
     uv_timer_t tick;
-    uint64_t traced;   /* the position in the state's events up to which they are in the trace */
+    uint64_t traced;   /* events before this position have been traced */
     bool changed;      /* the subscriber is to be notified */
     bool lease_logged; /* that the cluster's lease differs from the given one */
 };

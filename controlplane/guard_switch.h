@@ -1,7 +1,7 @@
-/* guard_switch.h — each countermeasure against libraft asks here whether it is enabled. In the
- * program that is the constant true. Only test programs are built with BROOD_GUARD_REMOVABLE: there
- * the environment variable BROOD_TEST_WITHOUT_GUARD takes one of them out, or "all", and the
- * hazard's own tests must fail then (tests/integration/guard_removed).
+/* guard_switch.h — tells each libraft workaround whether it is enabled. In the product that is
+ * always true. Test programs are built with BROOD_GUARD_REMOVABLE: there the environment variable
+ * BROOD_TEST_WITHOUT_GUARD disables one workaround, or "all", and the tests of that hazard must
+ * then fail (tests/integration/guard_removed).
  *
  * The numbers are those of docs/decisions/0002-libraft-guarded.md. */
 #ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H
@@ -23,15 +23,15 @@ enum raft_guard_hazard {
     RAFT_GUARD_H6,  /* closing a leader with several writes pending crashes */
     RAFT_GUARD_H7,  /* a write that ends after an election is reported to the wrong leader */
     RAFT_GUARD_H8,  /* a peer that accepts nothing fills the leader's memory */
-    RAFT_GUARD_H9,  /* whoever connects crashes a server, or moves its term */
-    RAFT_GUARD_H10, /* a configuration that nobody committed lives on */
+    RAFT_GUARD_H9,  /* any client can crash a server, or change its term */
+    RAFT_GUARD_H10, /* an uncommitted configuration stays in effect */
     RAFT_GUARD_H11, /* the deletion of entries is forgotten while a snapshot is written */
     RAFT_GUARD_H13, /* a write of an earlier leadership commits by itself */
-    RAFT_GUARD_H14, /* a left-over tail is acknowledged, though nobody compared it */
-    RAFT_GUARD_H15, /* a follower whose log begins after the snapshot is never helped */
-    RAFT_GUARD_H16, /* a leader whose disk hangs leads on, and commits nothing */
-    RAFT_GUARD_H17, /* an entry that was deleted while it was written comes back: a crash */
-    RAFT_GUARD_H18, /* the whole log is appended behind a snapshot's */
+    RAFT_GUARD_H14, /* a stale log tail is acknowledged without being compared */
+    RAFT_GUARD_H15, /* a follower whose log begins after the snapshot never catches up */
+    RAFT_GUARD_H16, /* a leader with a hung disk stays leader, and commits nothing */
+    RAFT_GUARD_H17, /* re-adding an entry that was deleted during its write crashes */
+    RAFT_GUARD_H18, /* the whole log is appended again after a snapshot */
     RAFT_GUARD_H19, /* new members that are stored during an election are never adopted */
     RAFT_GUARD_H20, /* a server that installs a snapshot is elected by the former members */
     RAFT_GUARD_H21, /* closing while the log is shortened crashes */

@@ -80,7 +80,7 @@ static void on_done(struct operation *operation)
     if (proposal->counter != NULL) *proposal->counter -= 1;
     if (code == FAULT_UNAVAILABLE || code == FAULT_NO_LEADER) {
         loop->refused = true;
-        /* If an expiry was refused, so were refreshes: every name gets its whole time again. */
+        /* If an expiry was refused, so were refreshes: every name gets its full ttl again. */
         if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
     }
     if (code == FAULT_NONE) log_new_cluster(loop, proposal->command);
@@ -315,7 +315,7 @@ bool leader_loop_leads(const struct leader_loop *loop)
 static void on_event(struct leader_loop *loop, const struct event *event)
 {
     reconciler_observe(loop->reconciler, event);
-    if (event->assignment) raft_node_hasten_commit(loop->node); /* its agent may ask a follower */
+    if (event->assignment) raft_node_hasten_commit(loop->node); /* its agent may use a follower */
     if (event->topic == BROOD__EVENT__TOPIC__NODE || event->topic == BROOD__EVENT__TOPIC__CLUSTER)
         loop->terms.idle = false;
     if (event->topic != BROOD__EVENT__TOPIC__NODE) return;
@@ -339,8 +339,9 @@ static void read_events(struct leader_loop *loop)
     const struct state *state = shared_state_peek(loop->state);
     const struct events *events = state_events(state);
     if (loop->event_position < events_first_position(events)) {
-        /* More came at once than the ring holds. Without a scan of the whole state, a missed child
-         * would never be started, and a missed node never be called lost. */
+        /* More events arrived at once than the ring buffer holds. Without a scan of the whole
+         * state, a missed child would never be started, and a missed node never be declared
+         * lost. */
         loop->event_position = events_first_position(events);
         loop->rebuild = true;
         loop->terms.idle = false;
@@ -391,7 +392,7 @@ static void on_due(uv_timer_t *timer)
     (void)timer; /* the turn that follows does the work */
 }
 
-/* The wall clock is read in every turn, and so at every tick: a step of it is noticed by then. */
+/* The wall clock is read in every turn, so a clock step is noticed by the next tick. */
 static void advance_schedules(struct leader_loop *loop)
 {
     const struct state *state = shared_state_peek(loop->state);
@@ -493,7 +494,7 @@ static void on_tick(uv_timer_t *timer)
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
     uint64_t now_ms = clock_wall_ms();
-    /* When the clock was set back, what waits for a time is decided again. */
+    /* If the clock was set back, re-evaluate everything that waits for a time. */
     if (now_ms + 1000 < loop->wall_ms) loop->rebuild = true;
     loop->wall_ms = now_ms;
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);

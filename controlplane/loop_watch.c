@@ -52,7 +52,7 @@ char *loop_watch_sentence(uint64_t busy_us, uint64_t processor_us,
                            "the event loop was blocked for %" G_GUINT64_FORMAT
                            " ms (%" G_GUINT64_FORMAT " ms of CPU time)",
                            busy_us / 1000, processor_us / 1000);
-    for (int count = 0; count < LOOP_WORKS; count++) { /* the most first */
+    for (int count = 0; count < LOOP_WORKS; count++) { /* longest first */
         int most = -1;
         for (int i = 0; i < LOOP_WORKS; i++)
             if (!reported[i] && (most < 0 || spent_us[i] > spent_us[most])) most = i;
@@ -93,7 +93,7 @@ static void log_turn(const struct loop_watch *watch, uint64_t busy, uint64_t pro
         spent_us[i] = watch->spent[i] / 1000;
         named += watch->spent[i];
     }
-    /* What is left of the turn without the wait; the wait itself falls into no named work. */
+    /* The rest of the busy time belongs to no named kind of work. */
     spent_us[LOOP_OTHER] = busy > named ? (busy - named) / 1000 : 0;
     g_autofree char *sentence = loop_watch_sentence(busy / 1000, processor / 1000, spent_us);
     g_warning("%s", sentence);

@@ -1,4 +1,5 @@
-/* loop_watch.h — measures the turns of a loop, and logs one that took too long, with what it did.
+/* loop_watch.h — measures each turn (iteration) of an event loop, and logs a breakdown of any turn
+ * that took too long.
  *
  * A turn's time is what passes between two prepare phases, without the wait for events. Loop thread
  * only. */
@@ -11,11 +12,11 @@
 
 /* What the loop can be busy with. */
 enum loop_work {
-    LOOP_OTHER,      /* libraft's log and network, timers: all that nobody has named */
+    LOOP_OTHER,      /* libraft's log and network, timers, and all other work */
     LOOP_WAITING,    /* for readers of the state */
     LOOP_APPLYING,   /* entries */
-    LOOP_RESPONDING, /* those who wait for an entry or a revision */
-    LOOP_SNAPSHOT,   /* taking one: not writing it, which is done elsewhere */
+    LOOP_RESPONDING, /* to requests that wait for an entry or a revision */
+    LOOP_SNAPSHOT,   /* taking a snapshot; another thread writes it */
     LOOP_DECIDING,   /* the leader's rounds */
     LOOP_PROPOSING,
     LOOP_WORKS
@@ -33,11 +34,11 @@ void loop_watch_begin(struct loop_watch *watch, enum loop_work work);
 
 /* The longest turn of the last 10 to 20 seconds, in microseconds. */
 uint64_t loop_watch_longest_us(const struct loop_watch *watch);
-/* The same of the time that the thread ran: without its waits for disks, locks and a processor. */
+/* The same in CPU time, which excludes waiting for disks, locks and a processor. */
 uint64_t loop_watch_longest_processor_us(const struct loop_watch *watch);
 
-/* The sentence for a turn of `busy_us`, of which the thread ran `processor_us` (the rest it waited,
- * for a disk, a lock or a processor), and of which `spent_us[i]` went into work i; for g_free. */
+/* Formats the log message for a turn of `busy_us`, of which `processor_us` was CPU time and
+ * `spent_us[i]` was spent on work i. For g_free. */
 char *loop_watch_sentence(uint64_t busy_us, uint64_t processor_us,
                           const uint64_t spent_us[LOOP_WORKS]);
 

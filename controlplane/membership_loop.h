@@ -1,5 +1,5 @@
-/* membership_loop.h — while this server leads: Raft's members follow the servers that the state
- * names. Loop thread only. */
+/* membership_loop.h — on the leader, makes Raft's configuration follow the servers listed in the
+ * state. Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_MEMBERSHIP_LOOP_H
 #define BROOD_CONTROLPLANE_MEMBERSHIP_LOOP_H
 
@@ -16,7 +16,7 @@ void membership_loop_free(struct membership_loop *loop);
 
 /* Takes the next step, if one is due and possible; called every now and then by the leader. */
 void membership_loop_tick(struct membership_loop *loop, struct raft_node *node);
-/* May the server be added (in the place of `replaces`; 0: of none), or removed, now? For a command
+/* Whether server `id` may be added (replacing `replaces`; 0: none) or removed now. For a command
  * that is about to be proposed. */
 bool membership_loop_admit(struct raft_node *node, uint64_t id, uint64_t replaces, bool removing,
                            struct fault *fault);

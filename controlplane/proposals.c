@@ -8,11 +8,11 @@
 #include <pthread.h>
 #include <sys/random.h>
 
-/* Unless one entry is larger. A batch is one message, and is applied in one turn: heartbeats wait
- * behind both. */
-#define BATCH_MAX 512 /* entries; and children that they name, unless the queue is behind */
+/* Batch limits, unless a single entry is larger. A batch is sent as one message and applied in one
+ * turn, and both delay heartbeats. */
+#define BATCH_MAX 512 /* entries; also children named, unless the queue is behind */
 #define BATCH_BYTES_MAX (128 * 1024)
-/* Writes that have waited this long, as for a slow disk, need few commits more than short turns. */
+/* Once writes have waited this long (a slow disk), fewer commits matter more than short turns. */
 #define BEHIND_MS 250
 #define QUORUM_TIMEOUT_MS 10000
 #define TRIAL_TIMEOUT_MS 2000 /* for the remaining voters to confirm the removal of a server */
@@ -26,7 +26,7 @@
 #define STOPPING "this server is stopping; nothing was changed"
 
 struct proposals {
-    pthread_mutex_t mutex; /* guards the next four; the rest is the loop's */
+    pthread_mutex_t mutex; /* guards the next four; the rest is for the loop thread only */
     GQueue incoming;
     size_t collected; /* the length of `writes`, for other threads */
     bool woken;       /* for what is in `incoming` */
@@ -156,8 +156,8 @@ static void finish(struct operation *operation)
     operation->done(operation);
 }
 
-/* Not entry by entry: a thread that is woken by the first would contend for the state's lock with
- * each of the others. */
+/* Completes the applied operations together. A thread woken after the first entry would contend for
+ * the state's lock with each of the others. */
 static void finish_applied(struct proposals *proposals)
 {
     while (proposals->applied.length > 0)
@@ -252,7 +252,7 @@ static bool admit_server(const struct proposals *proposals, struct operation *op
                                  removing, &operation->result.fault);
 }
 
-/* False: it is too early to say. Otherwise the operation's fault says whether it has passed. */
+/* Returns false if the trial cannot be decided yet. Otherwise its fault holds the result. */
 static bool decide_trial(const struct proposals *proposals, struct operation *trial)
 {
     if (raft_node_commit_raft_index(proposals->node) < trial->raft_index) return false;
@@ -296,7 +296,7 @@ static void propose_batch(struct proposals *proposals)
     size_t changes_max = oldest->queued_ms + BEHIND_MS < clock_boot_ms() ? SIZE_MAX : BATCH_MAX;
     while (count < BATCH_MAX && proposals->writes.length > 0) {
         struct operation *operation = g_queue_peek_head(&proposals->writes);
-        /* A change of the servers is judged when all before it has been applied. */
+        /* A membership change is checked only after all earlier writes have been applied. */
         bool alone = operation->server_id != 0;
         changes += operation->changes;
         bytes += operation->entry_size;
@@ -335,7 +335,7 @@ static bool renewals_are_due(struct proposals *proposals)
     return now_ms >= due_ms;
 }
 
-/* Any entry that is proposed after a trial came serves it; without writes that is a barrier. */
+/* A trial needs any entry proposed after it arrived. If there are no writes, use a barrier. */
 static void propose_barrier(struct proposals *proposals)
 {
     const struct operation *newest = g_queue_peek_tail(&proposals->trials);
@@ -361,7 +361,8 @@ static bool finish_read(struct proposals *proposals)
     return true;
 }
 
-/* All that wait share a read. None joins the one under way, whose index may be older than it. */
+/* All waiting operations share one read. None joins a read in progress, whose index may be too old
+ * for it. */
 static void flush_barriers(struct proposals *proposals)
 {
     if (!is_leader(proposals)) refuse_all(&proposals->renewals, FAULT_NO_LEADER, NOT_LEADING);
@@ -407,7 +408,7 @@ void proposals_applied(struct proposals *proposals, const struct entry_header *h
         return;
     uint64_t i = header->sequence - proposals->batch_first;
     if (i >= proposals->batch_count || proposals->batch[i] == NULL) return;
-    proposals->batch[i]->result = *result; /* with all that it owns */
+    proposals->batch[i]->result = *result; /* moves ownership */
     memset(result, 0, sizeof *result);
     g_queue_push_tail_link(&proposals->applied, &proposals->batch[i]->link);
     proposals->batch[i] = NULL;

@@ -34,8 +34,9 @@ struct operation {
  * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum responded within 10 s. */
 void proposals_submit(struct proposals *proposals, struct operation *operation,
                       Brood__Command *command);
-/* Done once this server has all that any had applied before this call: a read after that is
- * linearizable. FAULT_NO_LEADER: see raft_node_read_outcome; ask the leader then. Any thread. */
+/* Completes once this server has applied everything that any server had applied before this call,
+ * so a read after that is linearizable. On FAULT_NO_LEADER (see raft_node_read_outcome), forward
+ * the request to the leader. Any thread. */
 void proposals_barrier(struct proposals *proposals, struct operation *operation);
 /* Renews a node's lease once a quorum has confirmed, after this call, that this server leads. The
  * response is in result.grant.
@@ -60,7 +61,7 @@ struct status_board;
 struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
                                  void (*renew)(void *data, struct operation *renewal), void *data,
                                  GError **error);
-/* Until a node is attached, all is refused. */
+/* Until a node is attached, every operation is refused. */
 void proposals_attach(struct proposals *proposals, struct raft_node *node);
 /* Completes what was applied, takes over what was queued, and refuses what cannot be done. */
 void proposals_collect(struct proposals *proposals);
@@ -72,7 +73,7 @@ void proposals_wake(struct proposals *proposals);
 void proposals_applied(struct proposals *proposals, const struct entry_header *header,
                        struct apply_result *result);
 void proposals_batch_over(struct proposals *proposals, bool lost);
-/* Gives up on what has waited too long for a quorum. */
+/* Fails the operations that have waited too long for a quorum. */
 void proposals_expire(struct proposals *proposals);
 /* Refuses the collected writes with FAULT_NO_LEADER. */
 void proposals_drop_writes(struct proposals *proposals);

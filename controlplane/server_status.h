@@ -1,4 +1,4 @@
-/* server_status.h — what this server knows of itself. The loop posts it on a board, and other
+/* server_status.h — this server's status. The loop publishes it on a board, from which other
  * threads get copies. */
 #ifndef BROOD_CONTROLPLANE_SERVER_STATUS_H
 #define BROOD_CONTROLPLANE_SERVER_STATUS_H
@@ -14,7 +14,7 @@ struct backup_status {
 
 struct server_status {
     uint64_t id;
-    bool leads;         /* and may serve: it has applied an entry of its own term */
+    bool leads;         /* and ready: it has applied an entry of its own term */
     bool catching_up;   /* with the leader's log, after a start or an absence */
     uint64_t leader_id; /* 0: unknown */
     char leader_http[256], leader_raft[256]; /* host:port; "": unknown */
@@ -68,7 +68,7 @@ void status_board_free(struct status_board *board);
 /* Posts what Raft and the loop's watch (NULL: none) say now. */
 void server_status_publish(struct status_board *board, const struct raft_node *node,
                            const struct loop_watch *watch);
-/* This server accepts nothing any more. */
+/* Marks this server as failed; it then accepts no requests. */
 void server_status_fail(struct status_board *board, const char *why);
 void server_status_set_disk(struct status_board *board, const struct disk_state *disk);
 void server_status_set_backups(struct status_board *board, const struct backup_status *backups);

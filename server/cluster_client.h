@@ -1,5 +1,6 @@
-/* cluster_client.h — periodic requests to the API of other servers, on a loop of its own. For what
- * Raft cannot carry, as before a server is a member, or afterwards. One thread at a time. */
+/* cluster_client.h — periodic requests to the API of other servers, on a loop of its own. Used
+ * where Raft is not available, such as before a server has joined or after it was removed. One
+ * thread at a time. */
 #ifndef BROOD_SERVER_CLUSTER_CLIENT_H
 #define BROOD_SERVER_CLUSTER_CLIENT_H
 

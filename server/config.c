@@ -147,8 +147,8 @@ static bool join_names_this(const struct config *config)
     return g_strv_contains((const char *const *)addresses, own);
 }
 
-/* With --bootstrap-expect, --join names all first servers; a server's own address may be left out.
- * Without it, a server that is not named itself is none of the first: it joins those that run. */
+/* With --bootstrap-expect, --join lists all initial servers; the server's own address may be
+ * omitted. Without it, a server that is not listed in --join joins a running cluster. */
 static bool check_join(struct config *config, GError **error)
 {
     int count;

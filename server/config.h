@@ -14,19 +14,18 @@ struct config {
     char *data_dir;
     char *http, *raft;    /* host:port to listen on */
     char *advertise_http; /* host:port advertised to others; NULL: as `http` */
-    int bootstrap_expect; /* 0: 1 without --join; as many as --join names, if this server is among
-                           * them; else it `joins` */
+    int bootstrap_expect; /* 0: derived from --join (1 without it); stays 0 if the server `joins` */
     char *join;           /* host:port,host:port: HTTP addresses of the first servers, or of those
                            * that run */
-    bool joins;           /* it is none of the first servers (set by config_check) */
+    bool joins;           /* not an initial server (set by config_check) */
     gint64 lease_ms;      /* of a new cluster */
     bool lease_given;     /* it is not merely the default */
     int election_ms, heartbeat_ms;
     int snapshot_threshold, snapshot_trailing; /* log entries */
     int64_t disk_reserve;                      /* bytes; see disk_reserve_bytes */
-    char *snapshot_dir;                        /* NULL: no copies are kept */
+    char *snapshot_dir;                        /* NULL: no backups */
     int64_t snapshot_every_ms;
-    int keep; /* copies */
+    int keep; /* number of backups */
     uint64_t blob_store_bytes;
     int64_t blob_grace_ms;
     int http_threads;

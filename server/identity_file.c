@@ -33,7 +33,7 @@ bool json_file_write(const char *folder, const char *name, const ProtobufCMessag
     return new_file_replace(path, text, size, error);
 }
 
-/* NULL leaves it as it is. */
+/* Does nothing if `with` is NULL. */
 static void replace(char **text, const char *with)
 {
     if (with == NULL) return;
@@ -67,7 +67,7 @@ static char *other_http(const char *known, const char *given)
                            known != NULL ? known : "?", given);
 }
 
-/* The end of a sentence about the file; NULL: it agrees with the options. */
+/* Describes how the file contradicts the options, as the end of a sentence; NULL if it does not. */
 static char *find_contradiction(const Brood__ServerSelf *kept,
                                 const struct server_identity_options *options)
 {

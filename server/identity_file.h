@@ -21,7 +21,7 @@ struct server_identity_options {
 
 /* The identity of a running server. */
 struct server_identity {
-    Brood__ServerSelf *self; /* server_identity_store follows each change */
+    Brood__ServerSelf *self; /* call server_identity_store after each change */
     bool stored;             /* the file exists */
     char *data_dir;
     struct tls_watch *https; /* as in the options */
@@ -39,7 +39,7 @@ void server_identity_close(struct server_identity *identity);
 bool server_identity_store(struct server_identity *identity, GError **error);
 /* For http_options.self_json: what is on the disk, so that others may rely on it. Any thread. */
 char *server_identity_json(void *identity);
-/* Between Raft's start and its first turn: from now on a missing log is an error. */
+/* Call between starting Raft and its first turn. From then on a missing log is an error. */
 bool server_identity_set_initialised(struct server_identity *identity, GError **error);
 /* The HTTP addresses of all other known servers, each once: those of --join, the first servers,
  * and those last seen. For g_strfreev. */
@@ -50,9 +50,9 @@ void server_identity_note_servers(struct server_identity *identity, const char *
 
 /* ---- the file of a server that does not run */
 
-/* The id of the server that is started with --id `given`: another one after a readmission. */
+/* The actual id of a server started with --id `given`. It differs after a readmission. */
 uint64_t identity_file_id(const char *data_dir, uint64_t given);
-/* Where the others know its API; NULL: unknown. For g_free. */
+/* The server's advertised API address, for g_free; NULL if unknown. */
 char *identity_file_http(const char *data_dir);
 /* Writes the file of a server that begins a cluster of its own. */
 bool identity_file_begin(const struct server_identity_options *options, GError **error);

@@ -23,7 +23,7 @@ struct readmission {
     char **addresses;
     unsigned round;
     Brood__Rejoin *kept; /* rejoin.json, or what it will be */
-    char *reason;        /* to wait, as last logged */
+    char *reason;        /* why it waits, as last logged */
     uint64_t logged_ms;
     enum readmission_outcome outcome;
     GError *error;
@@ -45,7 +45,7 @@ static bool store(struct readmission *readmission)
     return false;
 }
 
-/* The directory token is made once: by it the cluster recognises a repeated request. */
+/* The directory token is created only once, so that the cluster can recognise a retry. */
 static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError **error)
 {
     message_autofree void *found = NULL;

@@ -24,11 +24,11 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
                                           const struct tls_files *tls, const char *damage,
                                           struct status_board *board, GError **error);
 
-/* It waits for a new id, which its certificate may already name. */
+/* Whether the server is waiting for a new id, which its certificate may already name. */
 bool readmission_is_pending(const char *data_dir);
 
-/* Moves the files aside, if the cluster has agreed; `*moved`: it did. Call it before anything else
- * in the directory is read. */
+/* Moves the damaged files aside if the cluster has agreed, and then sets `*moved`. Call it before
+ * anything else in the directory is read. */
 bool readmission_finish(const char *data_dir, bool *moved, GError **error);
 
 #endif

@@ -11,7 +11,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#define QUIESCE_MS 2000 /* a stop waits so long for what is in flight, and for a new leader */
+#define QUIESCE_MS 2000 /* a stop waits this long for requests in flight and a new leader */
 #define POLL_MS 1
 #define SCARCE_PAUSE_MS 60000
 
@@ -122,7 +122,7 @@ struct server *server_open(const struct server_options *options, GError **error)
         error_set(error, ERROR_FAILED, "cannot create the event loop: %s", uv_strerror(status));
         goto unlock;
     }
-    /* Held up for longer, the loop is about to cost this server its leadership. */
+    /* A loop that is blocked for longer than this risks the server's leadership. */
     server->watch = loop_watch_open(&server->loop, options->election_timeout_ms / 3);
     const struct controlplane_options plane = {.server_id = options->id,
                                                .lease_ms = options->lease_ms,
@@ -162,8 +162,8 @@ struct controlplane *server_controlplane(struct server *server)
     return server->plane;
 }
 
-/* On so full a disk the leader's next log write may fail; another server may have more
- * room. If none has, leadership must not rotate faster than leases end. */
+/* With so little space, the leader's next log write may fail, and another server may have more. If
+ * none has, leadership must not rotate faster than leases expire. */
 static void on_scarcity(struct server *server, const struct disk_state *disk)
 {
     struct raft_node_peer second;

@@ -36,8 +36,7 @@ struct controlplane *server_controlplane(struct server *server);
  * `cluster`: see peer_options; used at once. */
 bool server_start(struct server *server, const struct raft_node_member *members, size_t count,
                   const char *cluster, GError **error);
-/* The exit code of a server that is no member any more: it must not be started again as it is
- * (EX_CONFIG). */
+/* The exit code (EX_CONFIG) of a removed server, which must not be restarted unchanged. */
 #define SERVER_EXIT_REMOVED 78
 /* Runs until SIGTERM or SIGINT, then finishes what is in flight and transfers leadership. Returns
  * the process's exit code: 0, or 75 (EX_TEMPFAIL) when a failed disk works again and a restart is
@@ -46,7 +45,8 @@ int server_run(struct server *server);
 /* Hands leadership to another server, if this one leads; does not wait. Any thread, between
  * server_open and server_close. */
 void server_transfer(struct server *server);
-/* Ends server_run, because the cluster has removed this server. Any thread, as before. */
+/* Makes server_run return, because the cluster has removed this server. Any thread, between
+ * server_open and server_close. */
 void server_end_removed(struct server *server);
 /* After http has been closed. Accepts NULL. */
 void server_close(struct server *server);

@@ -98,7 +98,7 @@ static bool open_credentials(struct run *run, GError **error)
 
 static bool open_server(struct run *run, GError **error)
 {
-    /* Before it talks to anybody: bad credentials would show only in the others' logs. */
+    /* Load these first: invalid credentials would otherwise show only in other servers' logs. */
     if (!open_credentials(run, error)) return false;
     if (config_is_closed(run->config)) {
         run->https = run->options.peers.credentials;
@@ -232,7 +232,7 @@ int server_main(const struct config *config, GError **error)
     g_assert(error != NULL);
     descriptor_table_enlarge();
     log_start("server");
-    /* glibc would raise both to the size of a snapshot, and keep that much in each thread. */
+    /* Otherwise glibc raises both to the size of a snapshot, and keeps that much per thread. */
     mallopt(M_MMAP_THRESHOLD, 512 * 1024);
     mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
     if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {

@@ -12,8 +12,8 @@ struct server_tokens {
     char *local, local_hash[TOKEN_HASH_SIZE];
 };
 
-/* With the data directory locked. After the `first_start` the admin's file may be gone. The caller
- * frees `local`. */
+/* The data directory must be locked. The admin token file may be missing unless this is the
+ * `first_start`. The caller frees `local`. */
 bool server_tokens_load(struct server_tokens *tokens, const struct config *config, bool first_start,
                         GError **error);
 

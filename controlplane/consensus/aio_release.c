@@ -11,7 +11,7 @@ int __wrap_io_destroy(aio_context_t context);
 static struct job_pool *releasing;
 static gsize released;
 
-/* It has no other error than a context that does not exist. */
+/* io_destroy fails only for a context that does not exist. */
 static void release(void *context)
 {
     __real_io_destroy((aio_context_t)context);

@@ -1,11 +1,11 @@
-/* aio_release.h — takes a wait for the kernel off the loop.
+/* aio_release.h — moves libraft's blocking io_destroy calls off the event loop.
  *
- * libraft gives each segment of its log a kernel context for asynchronous I/O, and ends that with
- * io_destroy when the segment is full and after each snapshot. The kernel then waits until all
- * processors have taken note, 25 to 50 ms, in which the loop would neither commit nor send a
- * heartbeat. libraft has no hook there, but it is linked statically, so the linker sends its calls
- * of io_destroy here, and they are left to a thread. That is sound because libraft ends a context
- * only after its last write has completed, and never names it again. */
+ * libraft creates a kernel AIO context for each log segment, and calls io_destroy when the segment
+ * is full and after each snapshot. The call blocks for 25 to 50 ms, until all processors have
+ * synchronised, and meanwhile the loop could neither commit nor send heartbeats. libraft has no
+ * hook for this, but it is linked statically, so the linker redirects its calls here and a thread
+ * runs them. This is safe because libraft destroys a context only after its last write has
+ * completed, and never uses it again. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_AIO_RELEASE_H
 #define BROOD_CONTROLPLANE_CONSENSUS_AIO_RELEASE_H
 

@@ -54,7 +54,7 @@ bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t i
     return new_file_replace(path, text, strlen(text), error);
 }
 
-/* libraft, too, takes a snapshot for complete when neither of its files is empty. */
+/* Like libraft, considers a snapshot complete if neither of its files is empty. */
 static bool has_snapshot_of(const char *files, uint64_t term, uint64_t index)
 {
     g_autoptr(GDir) directory = g_dir_open(files, 0, NULL);
@@ -229,7 +229,7 @@ bool raft_directory_move_aside(const char *data_dir, const char *into, GError **
            new_file_sync_folder(data_dir, error);
 }
 
-/* Of the newest snapshot; false: there is none. */
+/* Gets the status of the newest snapshot file. Returns false if there is none. */
 static bool find_snapshot(const char *data_dir, struct stat *newest)
 {
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);

@@ -1,10 +1,11 @@
-/* raft_directory.h — the data directory of a server: its lock, its mark of having been initialised,
- * a trial of its disk.
- * - DIR/lock: locked (flock) while a server uses the directory
- * - DIR/raft.mark: whose log it is; written before libraft's files, so that these are made once,
- *   but after them where a snapshot is restored
- * - DIR/raft/: libraft's own files, and `installing`: see raft_directory_note_install
- */
+/* raft_directory.h — a server's data directory: its lock, its initialisation mark, and a disk test.
+ *
+ * DIR/lock is locked (flock) while a server uses the directory.
+ *
+ * DIR/raft.mark identifies the server that owns the log. It is written before libraft's files, so
+ * that those are created only once. When a snapshot is restored, it is written after them.
+ *
+ * DIR/raft/ holds libraft's files, and `installing` (see raft_directory_note_install). */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_DIRECTORY_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_DIRECTORY_H
 
@@ -12,9 +13,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Makes the directory when it is missing, locks it, and finishes an installation that a crash has
- * interrupted. Returns the lock's descriptor (close-on-exec; closing it unlocks), or -1: another
- * server uses the directory, or it cannot be written. */
+/* Creates the directory when it is missing, locks it, and finishes an installation that a crash has
+ * interrupted. Returns the lock's descriptor (close-on-exec; closing it unlocks), or -1 if another
+ * server uses the directory or it is not writable. */
 int raft_directory_lock(const char *data_dir, GError **error);
 
 enum raft_directory_phase {
@@ -26,11 +27,11 @@ struct raft_directory_mark {
     enum raft_directory_phase phase;
     uint64_t id;
     char address[256];
-    bool has_term;   /* a file with its term and vote was written before it ran: it must be there */
-    bool recovering; /* it was being made the only member, and is not to run before that is done */
+    bool has_term;   /* the term and vote were stored before the first run; their file must exist */
+    bool recovering; /* a recovery is unfinished, and the server must not run */
 };
-/* A missing mark is the phase fresh, unless libraft's files are there: that is an error, as is a
- * damaged mark and one of a format that is too old (raft_fsm/format.h). */
+/* A missing mark means RAFT_DIRECTORY_FRESH. It is an error if the mark is missing although
+ * libraft's files exist, if it is damaged, or if its format is too old (raft_fsm/format.h). */
 bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *mark,
                               GError **error);
 /* Durable when it returns. */
@@ -44,20 +45,20 @@ bool raft_directory_write_mark(const char *data_dir, const struct raft_directory
 bool raft_directory_note_install(const char *data_dir, uint64_t term, uint64_t index,
                                  GError **error);
 
-/* DIR/raft, made when it is missing; for g_free. */
+/* Returns the path DIR/raft, for g_free. Creates the directory if it is missing. */
 char *raft_directory_files(const char *data_dir, GError **error);
-/* Moves DIR/raft and its mark into `into`, a directory below DIR that is made when it is missing;
- * what has been moved already is left there. Nothing is removed. Durable when it returns. */
+/* Moves DIR/raft and its mark into `into`, a subdirectory of DIR that is created if necessary. Can
+ * be repeated after a crash. Deletes nothing. Durable when it returns. */
 bool raft_directory_move_aside(const char *data_dir, const char *into, GError **error);
-/* Since the newest snapshot was written, by the wall clock; UINT64_MAX: there is none. */
+/* The wall-clock age of the newest snapshot; UINT64_MAX if there is none. */
 uint64_t raft_directory_snapshot_age_ms(const char *data_dir);
-/* The size of the newest one; 0: there is none. Any thread. */
+/* The size of the newest snapshot; 0 if there is none. Any thread. */
 uint64_t raft_directory_snapshot_bytes(const char *data_dir);
-/* Removes libraft's files; only ever while the phase is fresh or begun. */
+/* Deletes libraft's files. Call it only in the phases FRESH and BEGUN. */
 bool raft_directory_empty_files(const char *data_dir, GError **error);
 
-/* Can the disk be written again? Writes 64 KiB, waits until they are stored, and asks for the room
- * of one more segment of the log. Blocks; any thread. */
+/* Tests whether the disk is writable: allocates `room` bytes (one log segment), then writes and
+ * syncs 64 KiB. Blocks; any thread. */
 bool raft_directory_try_disk(const char *data_dir, uint64_t room);
 
 #endif

@@ -66,7 +66,7 @@ static void note_segment(struct reading *reading, const char *name)
     g_array_append_val(reading->segments, segment);
 }
 
-/* One without its data, or with empty data, was never finished: libraft removes it. */
+/* A snapshot with missing or empty data was never finished, and libraft deletes it. */
 static void note_snapshot(struct reading *reading, const char *name)
 {
     struct snapshot snapshot = {0};
@@ -117,7 +117,7 @@ static bool list(struct reading *reading)
 
 /* ---- reading one */
 
-/* NULL with reading->error; a file that is not there is empty. */
+/* Returns NULL and sets reading->error on failure. A missing file reads as empty. */
 static GBytes *read_file(struct reading *reading, const char *name)
 {
     g_autofree char *path = g_build_filename(reading->files, name, NULL);
@@ -221,8 +221,8 @@ static bool read_metadata(struct reading *reading)
 
 /* ---- the log */
 
-/* The place of the first segment that libraft loads: the longest unbroken run of closed ones that
- * reaches up to the last, if it reaches the snapshot at all. */
+/* The position of the first segment that libraft loads: the start of the last contiguous run of
+ * closed segments, provided that the run reaches the snapshot. */
 static guint find_start(const struct reading *reading)
 {
     const GArray *segments = reading->segments;
@@ -252,7 +252,7 @@ static bool read_segments(struct reading *reading)
         }
         if (!segment->open && segment->first != reading->index + 1)
             note_damage(reading, segment->name, "earlier log entries are missing");
-        /* What follows a damaged one has no known place in the log. */
+        /* The indexes of the entries after a damaged segment are unknown. */
         if (reading->found->damage != NULL) return true;
         if (!read_segment(reading, segment)) return false;
     }

@@ -38,7 +38,7 @@ bool raft_guard_intervene(struct raft_guard *guard, enum raft_guard_hazard hazar
     return true;
 }
 
-/* ---- elections: each winner appends a barrier, which safely commits what earlier terms left */
+/* ---- elections: the winner appends a barrier, which safely commits earlier terms' entries */
 
 struct win_barrier {
     struct raft_barrier request;
@@ -111,7 +111,7 @@ static bool guard_must_not_campaign(struct raft_guard *guard)
     return raft_guard_enabled(RAFT_GUARD_H20);
 }
 
-/* Frees what a message that nobody handles carries, as libraft does when it is unavailable. */
+/* Frees the payload of a dropped message, as libraft does when it is unavailable. */
 static void guard_drop(struct raft_message *message)
 {
     if (message->type == RAFT_IO_APPEND_ENTRIES) {
@@ -150,9 +150,9 @@ static raft_index guard_quorum_index(const struct raft *raft, raft_id id, raft_i
     return count == 0 ? 0 : sorted[count / 2];
 }
 
-/* What libraft is to take for `last_stored`: it asks of each acknowledgement whether a quorum has
- * stored that. H4: the index that a quorum has stored. H3: only when that covers an entry of the
- * leader's own term. */
+/* The value to substitute for `last_stored`. For each acknowledgement, libraft checks whether a
+ * quorum has stored that index. H4: use the index that a quorum has stored. H3: but only if it
+ * includes an entry of the leader's own term. */
 static raft_index guard_steer(struct raft_guard *guard, raft_index quorum)
 {
     const struct raft *raft = guard->raft;
@@ -222,7 +222,7 @@ const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_i
     return &log->entries[(log->front + (size_t)(index - 1 - log->offset)) % log->size];
 }
 
-/* H11: does this take the place of entries that are there already? */
+/* H11: whether this message replaces existing entries. */
 static bool guard_deletes_entries(const struct raft *raft, const struct raft_message *message)
 {
     const struct raft_append_entries *append = &message->append_entries;
@@ -308,7 +308,7 @@ static bool guard_keeps_snapshot(struct raft_guard *guard, const struct raft_mes
     if (!raft_guard_intervene(guard, RAFT_GUARD_H22)) return false;
     guard_drop(&guard->early);
     guard->early = *message;
-    guard->early.server_address = NULL; /* it is the connection's */
+    guard->early.server_address = NULL; /* owned by the connection */
     return true;
 }
 
@@ -345,7 +345,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         return; /* the message owns no memory */
     }
     if (guard_has_voted(raft, message) && raft_guard_intervene(guard, RAFT_GUARD_H23)) return;
-    /* H17: as if it had been lost, too; by the time it is sent again the write has ended. */
+    /* H17: drop it too. The write will have finished by the time it is sent again. */
     if (raft_guard_enabled(RAFT_GUARD_H17) && guard_brings_back(raft, message)) {
         raft_guard_count(guard, RAFT_GUARD_H17);
         guard_drop(message);
@@ -384,7 +384,7 @@ static void guard_deliver_kept_snapshot(struct raft_guard *guard)
     guard->early = (struct raft_message){0};
     if (raft->state == RAFT_FOLLOWER &&
         raft->follower_state.current_leader.id == message.server_id) {
-        /* A copy: libraft may free its own on the way. */
+        /* Copied, because libraft may free the original during the call. */
         g_autofree char *address = g_strdup(raft->follower_state.current_leader.address);
         message.server_address = address;
         guard_receive(guard->io, &message);
@@ -431,12 +431,13 @@ static int guard_start(struct raft_io *io, unsigned period_ms, raft_io_tick_cb t
 /* ---- messages that go out */
 
 #define SILENT_MS 1000
-#define PROBING 0 /* a progress' state: libraft sends to it once in each heartbeat's interval */
+#define PROBING 0 /* progress state: libraft sends once per heartbeat interval */
 
-/* H14: an acceptance says how far the logs were compared, not how much is stored.
- * H15: what this server has committed its leader has too, so a message that begins before that is
- * accepted as far, although the entry to compare with has gone into a snapshot. libraft refuses it,
- * its leader offers an older snapshot, and so on for ever. */
+/* H14: an acknowledgement must report how far the logs were compared, not how much is stored.
+ *
+ * H15: the leader has every entry that this server has committed. So a message that begins before
+ * the commit index is accepted up to that index, even if the entry to compare is in a snapshot.
+ * Otherwise libraft rejects it, the leader offers an older snapshot, and this repeats forever. */
 static void guard_correct(struct raft_guard *guard, struct raft_append_entries_result *result)
 {
     const struct raft *raft = guard->raft;
@@ -487,16 +488,16 @@ void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *me
     if (guard->original.send(guard->io, request, message, guard_sent) != 0) g_free(request);
 }
 
-/* H8: libraft keeps the last messages to a server that is not there, and with them all entries
- * that it lacks: for ever once it has been removed, or another one leads. Its table of the entries
- * in use then grows with the log. So a silent follower is only pinged, at libraft's own rate; what
- * it lacks is sent once it has responded. */
+/* H8: libraft keeps its last messages to an unreachable server, and with them all entries that the
+ * server lacks. It keeps them forever if that server is removed or the leader changes, and its
+ * table of referenced entries then grows with the log. So a silent follower is only pinged, at
+ * libraft's own rate, and is sent the missing entries once it responds. */
 static int guard_ping(struct raft_guard *guard, struct raft_progress *progress,
                       const struct raft_message *message)
 {
     raft_guard_reads_ping(guard, message->server_id, message->server_address);
     progress->last_send = guard->io->time(guard->io);
-    return RAFT_NOCONNECTION; /* libraft lets go of the entries */
+    return RAFT_NOCONNECTION; /* libraft releases the entries */
 }
 
 static int guard_send(struct raft_io *io, struct raft_io_send *request,
@@ -506,7 +507,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
     bool result = message->type == RAFT_IO_APPEND_ENTRIES_RESULT;
     bool nobody = message->server_id == 0 || message->server_address == NULL;
     bool wrong = raft_guard_enabled(RAFT_GUARD_H7) && (nobody || (result && guard->mute));
-    /* libraft takes this for a lost message. */
+    /* libraft treats this as a lost message. */
     if (guard->frozen || wrong) {
         if (result && !guard->frozen) raft_guard_count(guard, RAFT_GUARD_H7);
         return RAFT_NOCONNECTION;
@@ -543,7 +544,7 @@ void raft_guard_forget_leader(struct raft_guard *guard)
 void raft_guard_campaign(struct raft_guard *guard)
 {
     struct raft *raft = guard->raft;
-    /* libraft takes a change of the members from a finished write only while it is a follower. */
+    /* libraft adopts a membership change from a completed write only while it is a follower. */
     if (guard->writing > 0 || guard->installing) return;
     if (!guard_is_in(guard, RAFT_FOLLOWER) && !guard_is_in(guard, RAFT_CANDIDATE)) return;
     raft->election_timer_start = guard->io->time(guard->io) - 2 * raft->election_timeout;
@@ -567,7 +568,7 @@ bool raft_guard_heartbeat(struct raft_guard *guard)
     return one_writes;
 }
 
-/* A vote that is refused in term 0 is out of date in any state. */
+/* A vote refusal of term 0 is stale in every state, so the receiver ignores it. */
 void raft_guard_greet_voters(struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;

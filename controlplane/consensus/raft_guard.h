@@ -1,7 +1,9 @@
-/* raft_guard.h — closes libraft 0.15's known holes from outside, over its public struct raft_io.
+/* raft_guard.h — works around the known bugs of libraft 0.15 from outside, by wrapping its public
+ * struct raft_io.
  *
- * The holes are listed in guard_switch.h and in docs/decisions/0002-libraft-guarded.md, which
- * also says how. Each has a test that fails without the guard (tests/integration/guard_removed).
+ * The bugs are listed in guard_switch.h, and the workarounds in
+ * docs/decisions/0002-libraft-guarded.md. Each has a test that fails without the guard
+ * (tests/integration/guard_removed).
  *
  * Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H
@@ -20,10 +22,9 @@ struct raft_guard_hooks {
     void *data;
     /* State, term, leader or readiness have changed, or it has begun or ended catching up. */
     void (*changed)(void *data);
-    /* The node has been frozen: no tick, message or acknowledgement passes any more in either
-     * direction. Once. */
+    /* The node has been frozen: it no longer ticks, sends or receives. Called once. */
     void (*frozen)(void *data, const char *why);
-    /* The leader's snapshot is about to take the log's place. */
+    /* The leader's snapshot is about to replace the log. */
     void (*installing)(void *data, uint64_t term, uint64_t index);
     /* A snapshot of this server's own, or one from the leader, is on the disk (status 0), or could
      * not be written. */
@@ -41,24 +42,24 @@ struct raft_guard *raft_guard_new(struct raft *raft, struct raft_io *io,
 /* After libraft's close callback, or when raft_start was never reached. Accepts NULL. */
 void raft_guard_free(struct raft_guard *guard);
 
-/* Checks for a change; done by itself after each event, and by the caller after raft_start. */
+/* Checks for a change of role, term or leader. The guard calls it after each event; the caller must
+ * call it after raft_start. */
 void raft_guard_check(struct raft_guard *guard);
 
-/* raft_apply, for commands of a length that is a multiple of 8 (anything else is a mistake of ours:
- * it aborts). */
+/* Wraps raft_apply. Aborts unless the length of each command is a multiple of 8. */
 int raft_guard_apply(struct raft_guard *guard, struct raft_apply *request,
                      const struct raft_buffer *buffers, unsigned count, raft_apply_cb done);
 
 /* These move libraft's timers. Not from inside libraft; each does nothing in the wrong state. */
-/* A follower stops believing in its leader until it hears from it again, and so grants votes. */
+/* A follower forgets its leader until it hears from it again, so that it can grant votes. */
 void raft_guard_forget_leader(struct raft_guard *guard);
-/* The election timeout is over now, unless the disk is busy. */
+/* Expires the election timeout now, unless a disk write is in progress. */
 void raft_guard_campaign(struct raft_guard *guard);
-/* A leader sends a heartbeat now to each follower that keeps up. True if one of them may still be
- * writing what is committed: it takes the commit index only as far as it has stored. */
+/* Sends a heartbeat now to each follower that keeps up. Returns true if one of them may still be
+ * writing committed entries: a follower advances its commit index only as far as it has stored. */
 bool raft_guard_heartbeat(struct raft_guard *guard);
 
-/* A follower sends the other following voters a message without effect, so that libraft dials. */
+/* Sends the other following voters a no-op message, so that libraft connects to them. */
 void raft_guard_greet_voters(struct raft_guard *guard);
 
 /* As raft_node_begin_read and raft_node_read_outcome. Not from inside libraft. */
@@ -69,13 +70,13 @@ enum read_outcome raft_guard_read_outcome(struct raft_guard *guard);
 const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_index index);
 
 bool raft_guard_is_frozen(const struct raft_guard *guard);
-/* It leads, and an entry of its own term has been applied. */
+/* Whether this server is the leader and has applied an entry of its own term. */
 bool raft_guard_is_ready(const struct raft_guard *guard);
 /* As raft_node_is_catching_up. */
 bool raft_guard_is_catching_up(const struct raft_guard *guard);
 
-/* How often libraft would have done what `hazard` says, or was at the point of it. Those that are
- * closed elsewhere (H1, H6, H8, H9) are not counted. */
+/* How often the guard has prevented `hazard`. H1, H6, H8 and H9 are handled elsewhere and are not
+ * counted. */
 uint64_t raft_guard_interventions(const struct raft_guard *guard, enum raft_guard_hazard hazard);
 
 /* When (by the io's clock) the present leader, or a peer that responds to this leader, was last

@@ -1,14 +1,13 @@
-/* raft_guard_catch_up.c — a follower that comes back: what it is sent, and when it has caught up.
+/* raft_guard_catch_up.c — what a returning follower is sent, and when it has caught up.
  *
- * It hears its leader at once, and applies what it has missed a part at a time, so that it keeps
- * responding. But its state is old meanwhile, and if it were elected it would have to apply the
- * rest before it could serve. Whoever restarts one server after the other must wait until that is
- * over.
+ * The follower hears from its leader at once, and applies the missed entries in portions, so that
+ * it keeps responding. Meanwhile its state is old, and if it were elected it would have to apply
+ * the rest before it could serve. A rolling restart must therefore wait until it has caught up.
  *
- * The end is found as for a new server (Ongaro, "Consensus", 4.2.1): in each lap the follower
- * applies what it knew to be committed at the lap's start, and a lap must be shorter than the
- * election timeout. Here two must be, because after a long turn the new messages are still in the
- * socket. */
+ * That is detected as for a new server (Ongaro, "Consensus", 4.2.1): in each lap the follower
+ * applies what it knew to be committed at the start of the lap, and a lap must be shorter than the
+ * election timeout. Here two laps must be, because after a long loop iteration the new messages are
+ * still in the socket. */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include <glib.h>
@@ -51,8 +50,8 @@ void raft_guard_catch_up_tick(struct raft_guard *guard)
               took_ms < guard->raft->election_timeout ? catch_up->laps_left - 1 : SHORT_LAPS);
 }
 
-/* libraft applies entries in one loop, up to its commit index. Lowering that index to the entry in
- * hand ends the loop, with the same result as if the leader had sent the lower index. The leader's
+/* libraft applies entries in one loop, up to its commit index. Lowering that index to the current
+ * entry ends the loop, with the same result as if the leader had sent the lower index. The leader's
  * next message raises it again, and after a heartbeat's interval that message is due. */
 void raft_guard_catch_up_applied(struct raft_guard *guard)
 {
@@ -72,8 +71,8 @@ bool raft_guard_is_catching_up(const struct raft_guard *guard)
 
 /* When a new leader cannot send to a follower, libraft goes back to index 1. It then ignores how
  * long the follower says its log is, and sends the whole state. next_index is only a guess, which
- * the follower checks. It is better too low: a former leader's last batch may differ, and libraft
- * goes back by one entry in each heartbeat. */
+ * the follower checks. A low guess is better, because a former leader's last batch may differ, and
+ * libraft goes back by one entry in each heartbeat. */
 void raft_guard_catch_up_aim(struct raft_guard *guard, const struct raft_message *message)
 {
     struct raft *raft = guard->raft;

@@ -1,4 +1,4 @@
-/* raft_guard_disk.c — what the guard does about failing disks, closing, and the state machine. */
+/* raft_guard_disk.c — the guard's handling of disk failures, closing, and the state machine. */
 #include "controlplane/consensus/raft_guard_internal.h"
 
 #include "raft_fsm/fsm.h"
@@ -46,7 +46,8 @@ static void guard_withhold(struct guarded_append *append)
 }
 
 /* H6: libraft rolls a leader's cancelled writes back one by one, and frees twice when there are
- * several. A success makes it let go of them only, since by then it is unavailable. */
+ * several. If success is reported instead, it only releases them, because it is unavailable by
+ * then. */
 static void guard_append_cancel(struct guarded_append *append)
 {
     bool skipped = append->leading && raft_guard_enabled(RAFT_GUARD_H6);
@@ -96,8 +97,8 @@ static void guard_append_done(struct raft_io_append *request, int status)
     bool same = raft->current_term == append->term;
     if (append->leading && !same && raft->state == RAFT_LEADER && status == 0 &&
         raft_guard_enabled(RAFT_GUARD_H13)) {
-        /* It must not make this leadership count copies. libraft only takes note of it when it
-         * does not lead. */
+        /* A write from an earlier term must not make this leader count replicas. As a follower,
+         * libraft only records the write. */
         raft_guard_count(guard, RAFT_GUARD_H13);
         raft->state = RAFT_FOLLOWER;
         append->done(append->original, 0);
@@ -166,7 +167,7 @@ static int guard_truncate(struct raft_io *io, raft_index index)
 }
 
 /* H16: a disk may hang; and libraft forgets a write that is refused when it is submitted behind
- * another one (uvAliveSegmentWriteCb): nobody is notified, and what comes later waits for ever. */
+ * another one (uvAliveSegmentWriteCb): no callback runs, and later writes wait forever. */
 void raft_guard_watch_writes(struct raft_guard *guard)
 {
     if (guard->writing == 0 || guard->frozen || !raft_guard_enabled(RAFT_GUARD_H16)) return;
@@ -184,7 +185,7 @@ struct guarded_put {
     struct raft_io_snapshot_put *original;
     raft_io_snapshot_put_cb done;
     raft_term term;
-    bool install; /* it takes the log's place, and is acknowledged to the leader */
+    bool install; /* replaces the log, and is acknowledged to the leader */
     struct raft_buffer *buffers;
     struct guarded_put *next;
 };
@@ -202,7 +203,7 @@ static void guard_put_finish(struct guarded_put *put, int status)
     guard->restore_failed = false;
     put->done(put->original, status);
     if (put->install && (dropped || guard->restore_failed) && raft_guard_enabled(RAFT_GUARD_H5))
-        raft_free(put->buffers); /* which libraft forgets */
+        raft_free(put->buffers); /* libraft would leak them */
     g_free(put);
 }
 
@@ -273,7 +274,7 @@ static void guard_closed(struct raft_io *io)
 {
     struct raft_guard *guard = raft_guard_of(io);
     raft_io_close_cb closed = guard->closed;
-    if (closed == NULL) return; /* libraft may say it twice, and would then free twice */
+    if (closed == NULL) return; /* libraft may call twice, and would then free twice */
     while (guard->withheld != NULL) {
         struct guarded_append *append = guard->withheld;
         guard->withheld = append->next;

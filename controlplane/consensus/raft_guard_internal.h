@@ -7,12 +7,12 @@
 
 #define PEERS_MAX 16 /* servers of a cluster; there are three or five */
 
-/* A read that waits to be confirmed. */
+/* A read that is waiting for confirmation. */
 struct read {
     raft_term term;   /* in which it began; 0: there is none */
     uint64_t number;  /* of the leader's round, or of the follower's request */
     raft_index index; /* to be applied first; UINT64_MAX: the leader has not responded */
-    unsigned ticks;   /* that a follower has waited */
+    unsigned ticks;   /* how long a follower has waited */
 };
 
 /* What a leader knows of another server. */
@@ -20,15 +20,15 @@ struct peer {
     raft_id id;
     raft_time heard_ms;
     uint64_t echoed;    /* the latest round */
-    bool prompt;        /* it was of the first majority since the last tick */
-    struct read read;   /* on its behalf */
-    uint64_t request;   /* its own number for that */
-    raft_index applied; /* by it, at the time of its request */
+    bool prompt;        /* among the first majority to respond since the last tick */
+    struct read read;   /* the read that it has requested */
+    uint64_t request;   /* the peer's number for that request */
+    raft_index applied; /* the peer's applied index at the time of the request */
 };
 
-/* How far a follower is with what it has missed. */
+/* A follower's progress in catching up. */
 struct catch_up {
-    bool heard;           /* a leader, since this server has started */
+    bool heard;           /* from a leader, since this server started */
     raft_index committed; /* the most that a leader has reported */
     unsigned laps_left;   /* 0: it has caught up */
     raft_index goal;      /* of this lap */
@@ -38,7 +38,7 @@ struct catch_up {
 struct raft_guard {
     struct raft *raft;
     struct raft_io *io;
-    struct raft_io original; /* the table as it was */
+    struct raft_io original; /* the unwrapped function table */
     struct raft_fsm *machine;
     struct raft_fsm fsm; /* what libraft sees instead of `machine` */
     struct raft_guard_hooks hooks;
@@ -55,12 +55,12 @@ struct raft_guard {
     raft_index own_first; /* while it leads: the first index of its own term; 0: not appended yet */
     bool ready;
     bool mute; /* acknowledgements are dropped */
-    /* The leader's message that is being handled, while it is. */
+    /* The leader's message that is currently being handled. */
     struct {
         bool active;
         raft_term term;
-        raft_index previous;       /* AppendEntries: where its entries begin to compare */
-        raft_index compared_up_to; /* what the logs have been compared up to, if it is accepted */
+        raft_index previous;       /* AppendEntries: its previous log index */
+        raft_index compared_up_to; /* last compared index, if the message is accepted */
     } handled;
     /* The Raft index of a configuration that libraft takes for committed, although it may not be;
      * 0: none. It matters until it is applied. */
@@ -69,14 +69,14 @@ struct raft_guard {
     /* Pending writes of the log, and ticks since one completed. Ticks, not time: a stopped process
      * must not blame its disk for the pause. */
     unsigned writing, waited_ticks;
-    /* The log's end was deleted, and the writes that came after that have not all ended. */
+    /* The log was truncated, and the writes submitted after that have not all completed. */
     bool truncating;
-    bool close_waits;                /* for them (H21) */
-    struct guarded_append *withheld; /* ended, but libraft is not to know before it is closed */
+    bool close_waits;                /* closing waits for those writes (H21) */
+    struct guarded_append *withheld; /* completed; reported to libraft only on closing */
     struct guarded_put *withheld_put;
     struct raft_message early; /* a snapshot that came too early (H22); type 0: none */
     unsigned puts;             /* snapshots that are being written */
-    bool installing;           /* one of them is the leader's, and takes the log's place */
+    bool installing;           /* one of them is the leader's, and replaces the log */
     bool restore_failed;       /* of the snapshot that is being installed */
     uint64_t counts[RAFT_GUARD_HAZARD_COUNT];
     raft_time leader_heard_ms;
@@ -85,38 +85,38 @@ struct raft_guard {
 
     struct read read;     /* this server's own */
     uint64_t number;      /* of the latest round or request */
-    raft_term round_term; /* of the last round that came: that term's leader serves requests */
+    raft_term round_term; /* of the last round received; that term's leader serves requests */
     bool sparing;         /* rounds go to prompt peers only */
 };
 
 struct raft_guard *raft_guard_of(const struct raft_io *io);
 
-/* The countermeasure against `hazard` had something to do. */
+/* Counts an intervention against `hazard`. */
 void raft_guard_count(struct raft_guard *guard, enum raft_guard_hazard hazard);
 
-/* The same, unless a test has taken that countermeasure out: then false. */
+/* Counts an intervention and returns true, unless a test has disabled the workaround. */
 bool raft_guard_intervene(struct raft_guard *guard, enum raft_guard_hazard hazard);
 
-/* Freezes it, if it is started and not being closed; `status` is libraft's. */
+/* Freezes the node, unless it is not started or is closing. `status` is a libraft error. */
 void raft_guard_freeze(struct raft_guard *guard, const char *what, const char *detail);
 void raft_guard_freeze_for(struct raft_guard *guard, const char *what, int status);
 
-/* H16, at each tick: do writes of the log still end? */
+/* H16, at each tick: freezes the node if log writes no longer complete. */
 void raft_guard_watch_writes(struct raft_guard *guard);
 
 /* H21, at each tick: carries out a deferred close. True: it is closing, or closed. */
 bool raft_guard_finish_close(struct raft_guard *guard);
 
-/* Puts the functions of raft_guard_disk.c into the io's table, and before the state machine. */
+/* Installs the wrappers of raft_guard_disk.c around the io and the state machine. */
 void raft_guard_disk_attach(struct raft_guard *guard);
 
-/* NULL: it has never been heard. */
+/* Returns NULL if the peer has never been heard from. */
 struct peer *raft_guard_find_peer(struct raft_guard *guard, raft_id id);
-/* It has just been heard. */
+/* Records that the peer has just been heard from. */
 struct peer *raft_guard_note_peer(struct raft_guard *guard, raft_id id);
 /* Its progress, if this server leads and is probing it; else NULL. */
 struct raft_progress *raft_guard_probed(struct raft_guard *guard, raft_id id);
-/* Sends a message without entries, of which libraft knows nothing. It may be lost. */
+/* Sends a message without entries, bypassing libraft. Delivery is not guaranteed. */
 void raft_guard_send_own(struct raft_guard *guard, const struct raft_message *message);
 
 /* raft_guard_reads.c: at the start; after each tick; for each message (true: libraft is not to see
@@ -125,7 +125,8 @@ void raft_guard_reads_open(struct raft_guard *guard);
 void raft_guard_reads_tick(struct raft_guard *guard);
 bool raft_guard_reads_receive(struct raft_guard *guard, const struct raft_message *message);
 void raft_guard_reads_respond(struct raft_guard *guard);
-/* A follower responds to this, and learns the leader's commit index. It commits nothing by it. */
+/* Sends a ping, which carries the leader's commit index. The follower responds, but commits
+ * nothing. */
 void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *address);
 
 /* raft_guard_catch_up.c: before libraft sees a message; after each tick; on a leader, before

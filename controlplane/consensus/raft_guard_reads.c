@@ -27,7 +27,7 @@ static raft_index tag_of(enum tag_kind kind, uint64_t number)
     return (uint64_t)kind << KIND_SHIFT | number;
 }
 
-/* A response to the process that ran here before must not pass for one to this. */
+/* Starts at a random number, so that responses meant for a previous process do not match. */
 void raft_guard_reads_open(struct raft_guard *guard)
 {
     if (getrandom(&guard->number, sizeof guard->number, 0) != sizeof guard->number)
@@ -55,8 +55,8 @@ void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *add
     send_tag(guard, id, address, tag_of(TAG_ROUND, 0), guard->raft->commit_index);
 }
 
-/* The requester counts, since its request bore its term. Of three voters no more are needed then.
- */
+/* The requester counts as confirmed, because its request carried its term. With three voters that
+ * is already a majority. */
 static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id requester)
 {
     const struct raft *raft = guard->raft;
@@ -72,8 +72,8 @@ static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id reque
     return confirmed > voters / 2;
 }
 
-/* The voters that made the last majority make the next, so the others are spared until a tick. That
- * halves the messages, and none pile up for a dead server. */
+/* Until the next tick, rounds go only to the voters that formed the last majority. That halves the
+ * messages, and none pile up for a dead server. */
 static void send_round(struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
@@ -97,7 +97,7 @@ static void handle_echo(struct raft_guard *guard, struct peer *peer, uint64_t ro
         guard->peers[i].prompt = guard->peers[i].echoed == guard->number;
 }
 
-/* Only when it is ready: before that, its commit index may lack what earlier leaders committed. */
+/* The leader must be ready. Until then its commit index may lack entries of earlier leaders. */
 static struct read begin_round(struct raft_guard *guard, raft_id requester)
 {
     g_assert(guard->ready);

@@ -32,7 +32,7 @@ static bool copy_bytes(int from, int to, off_t begin, off_t end, char *buffer)
     return true;
 }
 
-/* Without the holes: libraft keeps segments of 8 MiB ready that are empty. */
+/* Skips holes, because libraft preallocates empty segments of 8 MiB. */
 static bool copy_data(int from, int to)
 {
     g_autofree char *buffer = g_malloc(COPY_BYTES);
@@ -150,7 +150,7 @@ static bool load(const char *data_dir, const struct raft_directory_mark *mark,
     return done;
 }
 
-/* ---- the state that it makes */
+/* ---- the resulting state */
 
 static bool apply_entries(struct state *state, const struct loaded *loaded,
                           const struct raft_inspect *report, GError **error)
@@ -160,7 +160,7 @@ static bool apply_entries(struct state *state, const struct loaded *loaded,
         raft_index index = loaded->first + i;
         struct apply_result result;
         if (index <= report->snapshot_index || index > report->applied_index) continue;
-        if (entry->type != RAFT_COMMAND) continue; /* barriers and members are libraft's matter */
+        if (entry->type != RAFT_COMMAND) continue; /* only commands change the state */
         if (!state_apply_entry(state, entry->buf.base, entry->buf.len, &result))
             return error_set(error, ERROR_FAILED,
                              "entry %" G_GUINT64_FORMAT " of the log is damaged", (uint64_t)index);
@@ -247,7 +247,7 @@ bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_in
 {
     bool done = false;
     int lock = -1;
-    if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) /* the lock would make it */
+    if (!g_file_test(data_dir, G_FILE_TEST_IS_DIR)) /* locking would create it */
         error_set(error, ERROR_NOT_FOUND, "no such directory");
     else lock = raft_directory_lock(data_dir, error);
     if (lock >= 0) {

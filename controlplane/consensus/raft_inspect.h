@@ -1,10 +1,10 @@
-/* raft_inspect.h — what a server's data directory holds, read while no server uses it: how far its
- * log goes, and a digest of the state that its newest snapshot and its log make.
+/* raft_inspect.h — inspects the data directory of a stopped server: the range of its log, and a
+ * digest of the state that results from its newest snapshot and its log.
  *
- * libraft's own loader reads a copy: the result is what a start would find, and the directory
- * stays as it is (but for an interrupted installation, which whoever locks it finishes). Equal
- * states have equal digests (see raft_fsm/snapshot/snapshot.h), so two servers that are asked for
- * the same index can be compared. */
+ * libraft's own loader reads a copy, so the result is what a start would find. The directory is not
+ * changed, except that locking it finishes an interrupted snapshot installation. Equal states have
+ * equal digests (see raft_fsm/snapshot/snapshot.h), so two servers can be compared at the same
+ * index. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_INSPECT_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_INSPECT_H
 
@@ -19,15 +19,15 @@ struct raft_inspect {
     uint64_t snapshot_index, snapshot_term; /* 0: there is no snapshot */
     uint64_t first_index, last_index;       /* of the log; last < first: it is empty */
     uint64_t last_term;                     /* of the last entry, or of the snapshot */
-    uint64_t applied_index;                 /* which the next two belong to */
+    uint64_t applied_index;                 /* the index of `revision` and `digest` */
     uint64_t revision;
     char digest[65]; /* SHA-256 of the state's snapshot, in hexadecimal digits */
 };
 
-/* Reads DIR and applies its log up to and with `index` (0: all of it; its end may not have been
- * committed). Needs room for a copy of DIR/raft in the directory for temporary files. Blocks; runs
- * a loop of its own. False: another server uses the directory, it has never been initialised, it
- * does not load, it does not reach `index`, or the state breaks its own rules. */
+/* Reads DIR and applies its log up to and including `index` (0: all of it, including entries that
+ * may be uncommitted). Needs room for a copy of DIR/raft in the directory for temporary files.
+ * Blocks; runs a loop of its own. Fails if the directory is in use, uninitialised or unloadable, if
+ * the log does not reach `index`, or if the state violates an invariant. */
 bool raft_inspect_directory(const char *data_dir, uint64_t index, struct raft_inspect *report,
                             GError **error);
 

@@ -84,7 +84,7 @@ static void node_installing(void *data, uint64_t term, uint64_t index)
         g_warning("cannot record the installation of a snapshot: %s", error->message);
 }
 
-/* The loop's own time stands still during a turn. */
+/* The loop's cached time does not advance during a turn. */
 static uint64_t node_turn_ms(void *data)
 {
     const struct raft_node *node = data;
@@ -118,7 +118,7 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
 
 #define IDLE_MS 2 /* a batch that follows within this time carries the commit index for free */
 
-/* For a follower with a slower disk it is repeated, less and less often. */
+/* Repeated with backoff for a follower that has a slower disk. */
 static void on_idle(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
@@ -149,7 +149,7 @@ static void batch_called(struct batch *batch)
     if (batch->node == NULL) g_free(batch);
 }
 
-/* libraft reports success at the batch's first entry; that says nothing of the others. */
+/* libraft reports success when the batch's first entry is applied, not the whole batch. */
 static void batch_apply_done(struct raft_apply *request, int status, void *result)
 {
     struct batch *batch = request->data;

@@ -1,5 +1,5 @@
-/* raft_node_elections.c — an election as soon as the leader has ended or is silent, and not at a
- * later tick of libraft.
+/* raft_node_elections.c — starts an election as soon as the leader has exited or is silent, without
+ * waiting for libraft's timer.
  *
  * Only timers are moved, and Raft's safety does not depend on timers. An election still begins with
  * a pre-vote (Ongaro, "Consensus", 9.6), so one follower's false alarm deposes nobody. */
@@ -30,8 +30,8 @@ static bool has_no_leader(const struct raft_node *node)
            raft_node_leader(node, NULL, 0) == 0;
 }
 
-/* A turn may fail because the other's log is longer, or a connection has to be made first. After
- * one election timeout libraft's own timer takes over. */
+/* A turn may fail because another voter's log is longer, or a connection has to be made first.
+ * After one election timeout libraft's own timer takes over. */
 static void on_turn(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;
@@ -60,7 +60,7 @@ void raft_node_peer_hung_up(struct raft_node *node, uint64_t id)
 {
     g_assert(id != 0);
     if (!node->started || id == node->raft.id) return;
-    struct raft_node_peer peer; /* libraft also goes on dialling servers that were removed */
+    struct raft_node_peer peer; /* libraft also keeps dialling removed servers */
     for (size_t i = 0; raft_node_peer(node, i, &peer); i++)
         if (peer.id == id) node->leader_timer.greetings = GREETINGS;
     if (id == raft_node_leader(node, NULL, 0)) give_up_leader(node, id, DRAIN_MS);
@@ -79,10 +79,10 @@ static void keep_connected(struct raft_node *node)
     raft_guard_greet_voters(node->guard);
 }
 
-/* In libraft each follower waits a random one to two timeouts, and refuses votes until then. Turns
- * need no randomness, so here it waits one. That timeout is for a leader that stalls. So its
- * machine is probed at half time, and if that does not respond either, the last quarter is saved.
- * Returns the latest time of the next tick. */
+/* In libraft each follower waits a random time of one to two timeouts, and refuses votes until
+ * then. Taking turns needs no randomness, so here it waits exactly one. The full timeout is needed
+ * only for a stalled leader. So the leader's machine is probed at half time, and if the probe
+ * fails, the last quarter is skipped. Returns the latest time for the next tick. */
 static uint64_t watch_leader(struct raft_node *node, raft_id leader, bool probe_failed)
 {
     uint64_t now_ms = uv_now(node->loop), quarter_ms = node->election_timeout_ms / 4;
@@ -98,7 +98,7 @@ static uint64_t watch_leader(struct raft_node *node, raft_id leader, bool probe_
     return now_ms + quarter_ms;
 }
 
-/* A stall of its own is not the leader's silence: its cause may have held up the leader too. */
+/* A stall of this process does not count as silence, since the leader may have stalled too. */
 static void on_tick(uv_timer_t *timer)
 {
     struct raft_node *node = timer->data;

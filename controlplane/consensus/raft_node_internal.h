@@ -13,7 +13,7 @@
 /* A segment of the log; libraft keeps three empty ones ready. */
 #define SEGMENT_BYTES (8 * 1024 * 1024)
 
-/* The batch in flight. It is freed when it is over and libraft has called back. */
+/* The batch in flight. It is freed once it has finished and libraft has called back. */
 struct batch {
     struct raft_apply apply;
     struct raft_barrier barrier;
@@ -22,20 +22,20 @@ struct batch {
     raft_index first;
     size_t count, applied;
     bool done, lost;
-    bool called; /* libraft has let go of it */
+    bool called; /* libraft has released it */
 };
 
 /* When to take a snapshot, and when the newest was. Entries are counted by libraft, bytes here. */
 struct raft_node_snapshots {
     unsigned threshold, trailing; /* entries, as configured */
     uint64_t bytes_max;           /* of the log after a snapshot */
-    /* Bytes applied: in all; when a snapshot was last begun; up to the newest stored one. */
+    /* Bytes applied: in total; at the start of the last snapshot; up to the newest stored one. */
     uint64_t applied, taken_at, counted_from;
-    uint64_t failed_ms; /* when the last one could not be written; 0: it could */
+    uint64_t failed_ms; /* time of the last failed write; 0: it succeeded */
     uint64_t newest_ms; /* when the newest was written; 0: there is none */
 };
 
-/* What libraft holds of a change of the members. */
+/* A membership change that has been submitted to libraft. */
 struct change {
     struct raft_change request;
     struct raft_node *node;
@@ -70,7 +70,7 @@ struct raft_node {
     struct loop_watch *watch; /* may be NULL */
 
     struct peer_stream *peers;      /* NULL: it is alone */
-    struct raft_uv_transport alone; /* instead of those */
+    struct raft_uv_transport alone; /* used if `peers` is NULL */
     struct raft_io io;
     struct raft raft;
     struct fsm *fsm;
@@ -84,7 +84,7 @@ struct raft_node {
 
     struct batch *batch;
     struct change *change; /* under way; NULL: none */
-    bool changed;          /* the hook is due */
+    bool changed;          /* the `changed` hook must be called */
     char *failure;         /* why it is frozen */
     bool failure_reported;
 
@@ -97,7 +97,7 @@ struct raft_node {
 
     bool started; /* libraft has its configuration */
     bool closing, raft_closed;
-    int overdue_code; /* what the process ends with when closing takes too long */
+    int overdue_code; /* exit code if closing times out */
     int handles;      /* that are still to be closed */
     void (*closed)(void *data);
     void *closed_data;

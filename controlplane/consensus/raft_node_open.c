@@ -71,7 +71,8 @@ static bool node_check_files(const struct raft_node *node, const struct raft_dir
     return whole;
 }
 
-/* The errors of raft_start that are permanent. It is the first to read a snapshot's content. */
+/* The errors of raft_start that are permanent. raft_start is the first to read a snapshot's
+ * content. */
 static bool is_load_damage(int status, const char *detail)
 {
     return status == RAFT_CORRUPT || status == RAFT_MALFORMED ||
@@ -79,8 +80,8 @@ static bool is_load_damage(int status, const char *detail)
             (strstr(detail, "LZ4") != NULL || strstr(detail, "short read") != NULL));
 }
 
-/* A directory in which no server has ever run is emptied: what may be there is the rest of an
- * interrupted first start. */
+/* Empties a directory in which no server has ever run. Any files there are left from an interrupted
+ * first start. */
 static bool node_begin_directory(struct raft_node *node, const struct raft_node_options *options,
                                  struct raft_directory_mark *mark, GError **error)
 {
@@ -193,7 +194,7 @@ static bool node_open_io(struct raft_node *node, const struct raft_node_options 
     node->io.version = 2;
     raft_uv_set_segment_size(&node->io, SEGMENT_BYTES);
     raft_uv_set_connect_retry_delay(&node->io, CONNECT_RETRY_MS);
-    /* It would rename a damaged end of the log away, and forget what was acknowledged. */
+    /* Auto-recovery would discard a damaged log tail, and with it acknowledged entries. */
     raft_uv_set_auto_recovery(&node->io, false);
     return true;
 }
@@ -331,7 +332,7 @@ free_node:
 
 /* ---- closing */
 
-/* Once libraft, the handles and the disk's trial are gone. */
+/* Completes the close once libraft, the handles and the disk test have all finished. */
 void raft_node_maybe_closed(struct raft_node *node)
 {
     if (!node->raft_closed || node->handles > 0 || node->trying) return;
@@ -363,7 +364,7 @@ static void node_raft_closed(struct raft *raft)
     uv_close((uv_handle_t *)&node->idle_timer, node_handle_closed);
 }
 
-/* What is acknowledged is on the disks of a quorum: there is nothing to save. */
+/* Exiting is safe: every acknowledged entry is already on the disks of a quorum. */
 static void node_close_overdue(uv_timer_t *timer)
 {
     const struct raft_node *node = timer->data;

@@ -1,11 +1,10 @@
 /* raft_node_snapshot.c — when a snapshot is taken, how much of the log is kept behind it, and how
- * old the newest is. libraft counts entries only; what a log of large entries costs in memory, and
- * at the next start, are its bytes. */
+ * old the newest is. libraft counts only entries, but memory use and start time depend on bytes. */
 #include "controlplane/consensus/raft_node_internal.h"
 
 #include "controlplane/consensus/raft_directory.h"
 
-#define RETRY_MS 1000 /* after one could not be written: libraft itself tries at every entry */
+#define RETRY_MS 1000 /* after a failed snapshot; libraft would retry at every entry */
 
 uint64_t raft_node_now_ms(void)
 {
@@ -19,7 +18,7 @@ uint64_t raft_node_log_entries(const struct raft_node *node)
     return log->front <= log->back ? log->back - log->front : log->size - log->front + log->back;
 }
 
-/* How many of the entries up to the snapshot's stay, for servers that are a little behind. */
+/* How many entries to keep before the snapshot, for servers that are slightly behind. */
 static unsigned node_trailing(const struct raft_node *node)
 {
     const struct raft_node_snapshots *snapshots = &node->snapshots;
@@ -66,11 +65,11 @@ bool raft_node_snapshot_allowed(struct raft_node *node)
     return true;
 }
 
-/* libraft sends a snapshot again when it has heard nothing of it for so long: by default 30 s,
- * during which a server whose connection broke on the way gets no log either. A connection that
- * moves nothing for PEER_STUCK_MS is closed, so after that and the time to travel and to be
- * restored it has arrived or is lost. The file is compressed, about to a fifth; one that is slower
- * than this (13 Mbit/s) is sent twice, for nothing, and installed once. */
+/* How long libraft waits before it resends a snapshot. Its default is 30 s, during which a server
+ * whose connection broke receives no log either. A connection without progress is closed after
+ * PEER_STUCK_MS, so after that time plus the transfer and the restore, the snapshot has arrived or
+ * is lost. The file is compressed to about a fifth. On a link slower than assumed here (13 Mbit/s)
+ * it is sent twice, but installed only once. */
 static unsigned node_install_timeout_ms(uint64_t file_bytes)
 {
     uint64_t travel_ms = file_bytes / 1024 * 3;
@@ -91,7 +90,7 @@ void raft_node_snapshot_put(void *data, int status)
     if (node->closing) return;
     if (status != 0) {
         snapshots->failed_ms = raft_node_now_ms();
-        /* libraft keeps the detail to itself; `io.errmsg` is about something earlier. */
+        /* libraft does not expose the detail; `io.errmsg` describes an earlier error. */
         g_warning("cannot write a snapshot to '%s', will retry: %s", node->data_dir,
                   raft_strerror(status));
         return;

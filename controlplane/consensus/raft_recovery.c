@@ -11,9 +11,9 @@
 
 #define ELECTION_MS 300
 #define HEARTBEAT_MS 30
-#define LIMIT_MS 60000 /* for replaying and writing; the disk is the only one to wait for */
+#define LIMIT_MS 60000 /* for replaying and writing; only the disk can be slow */
 
-/* ---- nobody to talk to */
+/* ---- a transport without networking */
 
 static int alone_init(struct raft_uv_transport *transport, raft_id id, const char *address)
 {
@@ -69,7 +69,7 @@ static bool write_members(uv_loop_t *loop, const char *files,
             raft_configuration_init(&members);
             status = raft_configuration_add(&members, mark->id, mark->address, RAFT_VOTER);
             if (status == 0) status = raft_recover(&raft, &members);
-            /* What it writes from now on is of a term that nobody else has written in. */
+            /* Later entries get a term that no other server has written in. */
             if (status == 0) status = io.set_term(&io, term + 1);
             raft_configuration_close(&members);
             raft.data = &closed;
@@ -86,7 +86,7 @@ static bool write_members(uv_loop_t *loop, const char *files,
     return status == 0;
 }
 
-/* ---- the state: a new era, in which the others have gone */
+/* ---- the state: a new era without the other servers */
 
 struct recovery {
     uv_loop_t *loop;
@@ -120,7 +120,7 @@ static void on_closed(void *data)
     ((struct recovery *)data)->closed = true;
 }
 
-/* As the state knows it, but for addresses that are new. */
+/* The server's record from the state, with the new addresses. */
 static void describe_server(const struct state *state, const struct raft_directory_mark *mark,
                             const char *http, Brood__ServerRecord *server)
 {
@@ -194,7 +194,7 @@ static bool settle_state(uv_loop_t *loop, const char *data_dir,
     return done;
 }
 
-/* An empty cluster would have every child killed that the agents run. */
+/* Refuses an empty log: an empty cluster would make the agents kill all their children. */
 static bool read_term(const char *files, uint64_t *term, GError **error)
 {
     struct raft_files found;
@@ -259,7 +259,7 @@ static void io_closed(struct raft_io *io)
     (void)io;
 }
 
-/* libraft examines what is there before it writes: nothing. */
+/* libraft must load a directory before it can write to it, even an empty one. */
 static int load_nothing(struct raft_io *io)
 {
     struct raft_snapshot *snapshot = NULL;
@@ -273,7 +273,7 @@ static int load_nothing(struct raft_io *io)
     return status != 0 ? status : io->set_term(io, FIRST_TERM);
 }
 
-/* As if this server alone had come to that state by the first entry of its log. */
+/* Writes the snapshot as if it resulted from the first log entry of a single server. */
 static int put_snapshot(uv_loop_t *loop, struct writing *writing,
                         const struct raft_node_restore *restore)
 {

@@ -7,10 +7,10 @@
 #include <raft/uv.h>
 #include <stdbool.h>
 
-/* Listens nowhere and reaches nobody. Must stay until libraft's close callback. */
+/* A transport that neither listens nor connects. Keep it until libraft's close callback. */
 struct raft_uv_transport raft_alone_transport(void);
 
-/* Makes the server of this directory the only member of its cluster: all that its log holds counts
+/* Makes the server of this directory the only member of its cluster: every entry in its log counts
  * as committed from now on, and what other servers had committed beyond that is lost. Then it
  * begins a new era of the state (raft_fsm/era.h), in which there is no other server. `raft` and
  * `http` are its addresses from now on; NULL: as before. If it is interrupted, the server does not

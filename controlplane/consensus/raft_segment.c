@@ -37,7 +37,7 @@ uint32_t raft_crc32(const uint8_t *bytes, size_t size, uint32_t crc)
 
 /* ---- segments */
 
-/* Why a batch cannot be read. */
+/* The result of checking a batch. */
 enum { WHOLE, CUT, EMPTY, BAD_HEADER, BAD_DATA };
 static const char *const batch_faults[] = {[CUT] = "the file ends in the middle of a batch",
                                            [EMPTY] = "a batch is empty",
@@ -45,7 +45,7 @@ static const char *const batch_faults[] = {[CUT] = "the file ends in the middle 
                                            [BAD_DATA] =
                                                "checksum mismatch in the entries of a batch"};
 
-/* Before a checksum is computed: does it look like one at all? */
+/* A cheap check of the entry headers, before a checksum is computed. */
 static bool is_plausible(const uint8_t *headers, uint64_t count, uint64_t *data_size)
 {
     *data_size = 0;
@@ -98,8 +98,8 @@ static bool only_zeros(const uint8_t *bytes, size_t size)
 
 /* A torn write can only be the last one, so a whole batch after it means damage. A batch's
  * checksums do not fit by chance. (libraft writes several batches at once when they have queued up.
- * After a loss of power a later one may be there without an earlier one; that cannot be told from
- * damage, and counts as such.) */
+ * After a loss of power a later one may be there without an earlier one; that cannot be
+ * distinguished from damage, and counts as such.) */
 static bool holds_batch(const uint8_t *bytes, size_t size)
 {
     size_t ignored;

@@ -1,15 +1,15 @@
-/* raft_segment.h — the bytes of libraft 0.15's files, read without libraft. Pure.
+/* raft_segment.h — parses the files of libraft 0.15 without libraft. Pure.
  *
- * libraft reads its own files at raft_start, but takes a damaged batch in the middle of an open
- * segment for the end of the log, loads the next segment under wrong indexes behind it, and crashes
- * on an open segment that was cut. So they are examined before it sees them.
+ * libraft reads its files at raft_start, but it mistakes a damaged batch in an open segment for the
+ * end of the log, then loads the next segment at the wrong indexes. It also crashes on a truncated
+ * open segment. So the files are checked before libraft reads them.
  *
- * A segment is a format (8 bytes, 1) and batches: two CRC-32, of the header and of the data; the
- * header, which is the number of entries and for each its term, type and size; the data. Numbers
- * are little-endian. An open segment has its final size from the start, and zeros behind its last
- * batch, until it is closed: then it is first cut behind that, and renamed afterwards. A crash can
- * leave one write of it undone: then the rest of the file holds no whole batch.
- */
+ * A segment is a format number (8 bytes, value 1) followed by batches. A batch consists of two
+ * CRC-32 values (of the header and of the data), the header (the number of entries, and each
+ * entry's term, type and size), and the data. Numbers are little-endian. An open segment is
+ * preallocated, with zeros after its last batch. On closing, it is truncated and then renamed. A
+ * crash can leave one write incomplete, and the rest of the file then contains no complete
+ * batch. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_SEGMENT_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_SEGMENT_H
 
@@ -23,7 +23,7 @@ struct raft_segment_entry {
     const uint8_t *data;
     size_t size;
 };
-/* The entries in their order; `data` is the caller's own. */
+/* Called for each entry in order, with the caller's `data`. */
 typedef void (*raft_segment_visit)(void *data, const struct raft_segment_entry *entry);
 
 /* Visits a segment's entries up to the first fault, which it returns as a literal; NULL: none.
@@ -36,8 +36,8 @@ struct raft_metadata {
     uint64_t version; /* 0: it is not there, or was never written */
     uint64_t term, vote;
 };
-/* `bytes` are what the file holds; false: no metadata. A file that is too short was never written
- * to the end. */
+/* Parses the content of a metadata file; returns false if it is invalid. A file that is too short
+ * counts as never written. */
 bool raft_metadata_read(const uint8_t *bytes, size_t size, struct raft_metadata *metadata);
 /* Chooses the newer file. They are written in turn (`one` has the odd versions), so versions that
  * are not consecutive mean that a write was lost. NULL, or what is wrong. */

@@ -13,13 +13,13 @@ struct evaluation {
     GHashTable *failed;  /* children that failed recently → on how many nodes */
 };
 
-/* What speaks against one node. */
+/* The evidence against one node. */
 struct evidence {
     const struct evaluation *evaluation;
     const char *node;
     unsigned children;
     const char *supervisor; /* of the first of them */
-    bool is_shared;         /* another one has another supervisor */
+    bool is_shared;         /* their supervisors differ */
     GString *names;         /* of some of them; NULL: they are only counted */
 };
 
@@ -61,7 +61,8 @@ static bool has_all_children(const struct state *state, const char *supervisor)
     return children == state_child_count(state);
 }
 
-/* One supervisor's children do not count, or one team could take a node from all others. */
+/* Evidence from a single supervisor does not count; otherwise one team could make a node
+ * unavailable to all others. */
 static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node,
                                GString *names)
 {

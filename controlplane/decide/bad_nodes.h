@@ -1,7 +1,7 @@
-/* bad_nodes.h — which nodes are given no children for a while: those where several children failed
- * recently that run well elsewhere. They must have more than one supervisor, unless only one has
- * children. It also takes back the nodes that were set aside for repeated losses
- * (raft_fsm/flapping.h). Pure. */
+/* bad_nodes.h — decides which nodes temporarily receive no new children: those on which several
+ * children recently failed that now run well elsewhere. These children must belong to more than one
+ * supervisor, unless only one supervisor has children. It also re-enables the nodes that were set
+ * aside for repeated losses (raft_fsm/flapping.h). Pure. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_BAD_NODES_H
 #define BROOD_CONTROLPLANE_DECIDE_BAD_NODES_H
 

@@ -1,13 +1,13 @@
-/* bootstrap.h — how the first servers of a cluster agree on who they are. Pure: responses in,
+/* bootstrap.h — how the initial servers of a cluster agree on its members. Pure: responses in,
  * decision out.
  *
- * Every first server has the same flags but its own id and addresses. Each keeps a document
- * (Brood__ServerSelf, server.json) and shows it to the others, never with anything that is not on
- * its disk yet. It begins as `prepared`. Once a server has seen `expect` of them, it writes all of
- * them down as members; once all of these show the very same members, or one that has started does,
- * it starts Raft with them. So a crash at any moment is followed by the same decision. And a server
- * that lost its disk can be told from one that was never there: others name it as a member although
- * it has no document, or have started although it has no members. */
+ * All initial servers have the same flags, apart from their ids and addresses. Each keeps a
+ * document (Brood__ServerSelf, server.json) and serves it to the others, but only once it is on
+ * disk. The document begins in the phase `prepared`. When a server has seen `expect` documents, it
+ * stores those servers as its members. It starts Raft when all members show the same list, or when
+ * one that has already started does. So the decision is the same after a crash at any moment. A
+ * server that lost its disk is recognised too: others list it as a member although it has no
+ * document, or they have started although it has no members. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_BOOTSTRAP_H
 #define BROOD_CONTROLPLANE_DECIDE_BOOTSTRAP_H
 
@@ -21,7 +21,7 @@
 enum bootstrap_decision {
     BOOTSTRAP_WAIT,    /* query again */
     BOOTSTRAP_PREPARE, /* write this server's document to disk */
-    BOOTSTRAP_AGREE,   /* write `self->members` down: all that were expected are found */
+    BOOTSTRAP_AGREE,   /* store `self->members`: all expected servers were found */
     BOOTSTRAP_START,   /* all show the same members: start with them */
     BOOTSTRAP_JOIN,    /* the cluster runs without this server: request to be added to it */
     BOOTSTRAP_REFUSE,  /* never start: `reason` */

@@ -9,7 +9,7 @@ uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t s
     return bytes + snapshot_bytes;
 }
 
-/* The threshold is higher if the space `was` below it. */
+/* Hysteresis: the threshold is higher if the free space `was` already below it. */
 static bool is_below(bool was, uint64_t bytes, uint64_t free_bytes)
 {
     return free_bytes < bytes + (was ? bytes / 16 : 0);
@@ -41,7 +41,7 @@ bool disk_level_admits(enum disk_level level, Brood__Command__KindCase kind)
     case BROOD__COMMAND__KIND_ADVANCE_SCHEDULES:
     case BROOD__COMMAND__KIND_DELETE_BLOB: /* makes room */
     case BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT:
-    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST: /* a rollout that goes on can be stopped */
+    case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST: /* so that a running rollout can be stopped */
     case BROOD__COMMAND__KIND_PUT_NAME:           /* refreshes of registered names */
     case BROOD__COMMAND__KIND_DELETE_NAME:
     case BROOD__COMMAND__KIND_EXPIRE_NAMES: return true;

@@ -15,14 +15,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Eight segments; a quarter of a disk that is smaller than four times that. */
+/* The default is eight segments, or a quarter of the disk if that is less. */
 #define DISK_RESERVE_DEFAULT ((int64_t)-1)
 #define DISK_RESERVE_DEFAULT_BYTES (64ull * 1024 * 1024)
 
 enum disk_level {
     DISK_ENOUGH,
-    DISK_LOW,    /* what users write is refused */
-    DISK_SCARCE, /* below half of the reserve: a leader also hands over */
+    DISK_LOW,    /* users' writes are refused */
+    DISK_SCARCE, /* below half the reserve: a leader also transfers leadership */
 };
 
 /* `configured` is --disk-reserve, or DISK_RESERVE_DEFAULT; 0 disables the reserve. Adds room for

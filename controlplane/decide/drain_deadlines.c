@@ -8,7 +8,8 @@ struct tick {
     uint64_t at_ms;
     GPtrArray *commands;
     GHashTable *due; /* the records of the nodes that have a command */
-    /* Of the previous replica. Its peers follow it, and mostly have the same. */
+    /* Cached for the previous replica. Replicas of a service are adjacent, and mostly have the same
+     * values. */
     const struct spec *spec;
     uint64_t until_ms;
     bool is_job, is_due;

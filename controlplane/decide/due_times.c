@@ -71,7 +71,8 @@ static uint64_t stored_due_here_ms(const struct calendar *calendar,
     return record->next_due_at + (uint64_t)MAX(shift_s, 0) * 1000;
 }
 
-/* Adds `count` due times, from `first_ms` to `last_ms`, to those that have a successor. */
+/* Adds `count` due times, from `first_ms` to `last_ms`, to the item's older (superseded) due
+ * times. */
 static void add_older(Brood__AdvanceSchedules__Item *item, uint64_t first_ms, uint64_t last_ms,
                       uint64_t count)
 {

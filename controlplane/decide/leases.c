@@ -116,7 +116,8 @@ static struct lease *find(const struct leases *leases, const char *node)
     return g_hash_table_lookup(leases->by_node, node);
 }
 
-/* Before the node can have begun to stop its children, so that none is shown as running then. */
+/* A node is marked silent before it can begin to stop its children, so that no stopped child is
+ * shown as running. */
 static uint64_t silent_after_ms(const Brood__LeaseTerms *terms)
 {
     return (uint64_t)(lease_terms_duration_ms(terms) - terms->lease_ms / 2);

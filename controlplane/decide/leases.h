@@ -1,11 +1,11 @@
-/* leases.h — renewals + now → granted, silent, lost. Pure; times are CLOCK_BOOTTIME in
- * milliseconds.
+/* leases.h — the leader's record of node leases: grants renewals, and decides when a node is silent
+ * or lost. Pure; times are CLOCK_BOOTTIME in milliseconds.
  *
- * The leader's side of the arithmetic (T = lease, ρ = 1 %, K = kill budget): an agent counts its
- * lease from when it sent the renewal, the leader from when it granted it, which is later; so once
- * T(1+2ρ)+K has passed here, the agent's own T has passed there, even with clocks whose rates
- * differ by 1 % each, and its cgroups are empty. Witnesses may have extended the lease, so it is
- * over only when enough of them have also reported that they did not (witness_reports.h). */
+ * Let T be the lease, ρ = 1 % the clock drift, and K the kill budget. An agent counts its lease
+ * from when it sent the renewal; the leader counts from the grant, which is later. So once
+ * T(1+2ρ)+K has passed on the leader, T has passed on the agent, even if each clock drifts by 1 %,
+ * and the agent's cgroups are empty. Witnesses may have extended the lease, so it ends only when
+ * enough of them have also reported that they did not (witness_reports.h). */
 #ifndef BROOD_CONTROLPLANE_DECIDE_LEASES_H
 #define BROOD_CONTROLPLANE_DECIDE_LEASES_H
 
@@ -145,7 +145,7 @@ bool leases_all_run(const struct leases *leases, uint64_t now_ms);
 /* A plain value; all zero at first. */
 struct brake {
     uint64_t until_ms; /* moves are held until then; 0: they are not */
-    bool spent;        /* it has already held once for this outage */
+    bool spent;        /* already applied once in this outage */
 };
 
 struct brake_count {
@@ -157,8 +157,9 @@ struct brake_count {
 /* Whether moves are held at `now_ms`. */
 bool brake_tick(struct brake *brake, uint64_t now_ms, const struct brake_count *count);
 
-/* ---- The era watch decides when an era that has begun with an older copy (raft_fsm/era.h) is
- * settled: once every lease that was granted before this leader knew of the era is over. */
+/* ---- The era watch decides when an era that began from an older copy of the state
+ * (raft_fsm/era.h) is settled: once every lease that was granted before this leader knew of the era
+ * is over. */
 
 struct era_watch {
     uint64_t number;   /* the era that settles; 0: none does */

@@ -212,7 +212,7 @@ bool membership_may_remove(const struct membership_view *view, uint64_t id, stru
         id, live, voters, voters / 2 + 1);
 }
 
-/* The replaced server is as good as dead, so the question is whether it may be removed. */
+/* The replaced server is effectively dead, so this checks whether it may be removed. */
 bool membership_may_replace(const struct membership_view *view, uint64_t id, uint64_t replaces,
                             struct fault *fault)
 {

@@ -1,9 +1,9 @@
-/* membership.h — which servers Raft is to know, and the next step towards that. Pure.
+/* membership.h — decides the next change of Raft's configuration. Pure.
  *
- * The replicated state says who is a server; Raft's configuration follows it, one change at a time,
- * led by whoever leads: a new one is added as a spare, caught up as a standby, made a voter; one
- * that leaves hands leadership over, is removed, and is forgotten then. A step is decided again
- * from what is there, so that a new leader goes on where the former one stopped. */
+ * The replicated state lists the servers, and the leader makes Raft's configuration follow it, one
+ * change at a time. A new server is added as a spare, catches up as a standby, and becomes a voter.
+ * A leaving server transfers leadership, is removed from Raft, and then from the state. Each step
+ * is derived from the current view, so a new leader continues where the previous one stopped. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
 #define BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
 
@@ -55,10 +55,10 @@ struct membership_step {
 };
 struct membership_step membership_next(const struct membership_view *view);
 
-/* May this server be added, or removed, now? False with the fault; the state's own reasons (a used
- * id, an unknown one) are not checked. */
+/* Whether server `id` may be added, or removed, now. If not, sets the fault. Errors that the state
+ * machine detects (a used or unknown id) are not checked here. */
 bool membership_may_add(const struct membership_view *view, uint64_t id, struct fault *fault);
-/* `replaces`: the server whose place it takes, because that has lost its files; 0: none. */
+/* `replaces` is the server that has lost its files and is being replaced; 0: none. */
 bool membership_may_replace(const struct membership_view *view, uint64_t id, uint64_t replaces,
                             struct fault *fault);
 bool membership_may_remove(const struct membership_view *view, uint64_t id, struct fault *fault);

@@ -16,7 +16,7 @@ struct name_leases {
     GTree *due;          /* the same, by (due_ms, name) */
     uint64_t seen_index; /* the newest refresh seen */
     uint64_t ticked_ms;
-    uint64_t late_ms; /* what gaps between the ticks have added to every lease */
+    uint64_t late_ms; /* total extension of all leases by gaps between ticks */
 };
 
 static int compare_due(const void *a, const void *b, void *data)
@@ -66,7 +66,7 @@ static void set_due(struct name_leases *leases, struct lease *lease, uint64_t du
 
 struct tick {
     struct name_leases *leases;
-    uint64_t now_ms; /* less what the gaps have taken */
+    uint64_t now_ms; /* excluding the gaps between ticks */
 };
 
 static bool note_refresh(const struct name_record *record, uint64_t refreshed_index, void *data)
@@ -107,7 +107,7 @@ void name_leases_tick(struct name_leases *leases, const struct state *state, uin
         GTreeNode *first = g_tree_node_first(leases->due);
         struct lease *lease = first != NULL ? g_tree_node_key(first) : NULL;
         if (lease == NULL || lease->due_ms > tick.now_ms) break;
-        if (state_name(state, lease->name) == NULL) { /* given up, or expired by now */
+        if (state_name(state, lease->name) == NULL) { /* deleted, or already expired */
             g_tree_remove(leases->due, lease);
             g_hash_table_remove(leases->by_name, lease->name);
             continue;

@@ -19,7 +19,7 @@
 #define LOOP_CRASHES 2      /* one crash that a restart repairs needs no operator */
 #define REPEATED_FAILURES 3 /* within REPEAT_WINDOW_MS, however long each process ran */
 #define REPEAT_WINDOW_MS (15 * 60 * UINT64_C(1000))
-#define CHILDREN_IN_DETAIL 5 /* that the sentence about a node names */
+#define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
 enum phase { NODES, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
 
@@ -64,7 +64,7 @@ static Brood__ClusterProblem *add(struct problem_search *search, const char *cod
     return problem;
 }
 
-/* For a problem that its subject can have beside another one. */
+/* Makes the id unique, for a subject that can have several problems at once. */
 static void qualify_id(Brood__ClusterProblem *problem)
 {
     g_autofree char *id = problem->id;
@@ -191,7 +191,7 @@ static Brood__Backoff backoff_of(const struct child_record *child)
     return spec->backoff != NULL ? *spec->backoff : (Brood__Backoff)BROOD__BACKOFF__INIT;
 }
 
-/* It has ended well, and waits for backoff.min_ms. */
+/* Whether the child exited successfully and is waiting for backoff.min_ms. */
 static bool is_pausing(const struct child_record *child)
 {
     return child->failure == FAILURE(NONE) && backoff_of(child).min_ms > 0;
@@ -242,8 +242,8 @@ static const struct event *first_recent_event(struct problem_search *search,
     return first != NULL && first->epoch == child->epoch ? first : NULL;
 }
 
-/* Processes that outlive backoff.reset_after_ms end each streak, but the child is not well until
- * one has run clearly longer than its predecessors. */
+/* A process that outlives backoff.reset_after_ms resets the streak, but the child counts as healthy
+ * only once a process has run clearly longer than its predecessors. */
 static bool fails_repeatedly(struct problem_search *search, const struct child_record *child)
 {
     const Brood__ChildRare *rare = child->rare;
@@ -277,8 +277,9 @@ static bool is_slow_to_start(const struct problem_search *search, const struct c
            is_before(search->state, child->epoch, limit_ms);
 }
 
-/* One that is just being placed, started or stopped is not down yet. The failure of a job, or of
- * one of its attempts, is a result: a job is down only if it cannot get a node, start or stop. */
+/* A child that is just being placed, started or stopped is not down yet. The failure of a job, or
+ * of one of its attempts, is a result: a job is down only if it cannot get a node, start or
+ * stop. */
 static bool is_down(struct problem_search *search, const struct child_record *child)
 {
     bool job = spec_is_job(child->spec), stuck = false;

@@ -22,7 +22,7 @@ struct rebalance {
     char *after;            /* where the next search resumes; NULL: a new pass */
     bool any;               /* this pass has found something to move */
     bool searched;          /* the last search found nothing more to move */
-    GHashTable *tried;      /* names: each is moved once at most, whatever comes of it */
+    GHashTable *tried;      /* names; each is moved at most once, whatever the result */
     guint under_way;        /* of `moving`: those that do not wait */
     uint64_t moved_ms;      /* when one was last under way */
 };
@@ -78,7 +78,7 @@ static bool is_over(const struct state *state, const struct moving *moving, uint
         return true;
     }
     if (child->node == NULL) return false;
-    if (strcmp(child->node, moving->from) == 0) /* it leaves, stays, or was never asked to */
+    if (strcmp(child->node, moving->from) == 0) /* still on its old node */
         return !rebalance_is_leaving(child) && took_ms > BEGIN_MAX_MS;
     return child->state != BROOD__CHILD_STATE__STARTING;
 }
@@ -111,7 +111,7 @@ static bool is_busy(const struct rebalance *rebalance, const char *from)
     return false;
 }
 
-/* The request carries what it was decided on: it is refused when the child has changed since. */
+/* The request is conditional: it is refused if the child has changed since the decision. */
 static void begin(struct rebalance *rebalance, const struct child_record *child,
                   const Brood__Move *move, uint64_t now_ms, GPtrArray *commands)
 {

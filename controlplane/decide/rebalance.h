@@ -1,12 +1,14 @@
-/* rebalance.h — which children to move so that the nodes are even, and when. Pure.
+/* rebalance.h — decides which children to move to balance the nodes, and when. Pure.
  *
- * A child is moved only when its node is clearly worse for it: one that holds more children for its
- * weight (spread), fewer (binpack), another one than its hash's (ring), one with fewer of its
- * preferences, or one whose labels no longer meet its constraints. For a replica with the strategy
- * `spread`, fewer peers (spread.h) count more than the load, so a rebalance repairs the spread and
- * never worsens it for an even load. Never moved are temporary children, those of the policy
- * `hold`, surge replicas, those of per-node services, and what does not run; never to a node that
- * refuses them, that they keep apart from, or where they failed recently. */
+ * A child is moved only if its node is clearly worse than another: it has more children for its
+ * weight (spread) or fewer (binpack), it is not the node that the hash selects (ring), it meets
+ * fewer preferences, or it no longer meets the constraints. For a replica with the strategy
+ * `spread`, having fewer peers (spread.h) matters more than the load, so a rebalance never worsens
+ * the spread to even out the load.
+ *
+ * These are never moved: temporary children, children with the policy `hold`, surge replicas,
+ * replicas of per-node services, and children that are not running. No child is moved to a node
+ * that refuses it, that apart_from excludes, or where it failed recently. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_REBALANCE_H
 #define BROOD_CONTROLPLANE_DECIDE_REBALANCE_H
 
@@ -18,14 +20,14 @@
  * Cost: O(children), plus a bounded number of node checks. */
 struct rebalance_moves {
     GPtrArray *moves; /* Brood__Move * */
-    char *after;      /* where to go on; NULL: all was examined */
-    bool cut_short;   /* there may be more than these, for another reason */
+    char *after;      /* where to resume; NULL: all children were examined */
+    bool cut_short;   /* a limit was reached; more moves may exist */
 };
 struct rebalance_moves *rebalance_moves_new(const struct state *state, const char *after,
                                             GHashTable *but, size_t limit);
 void rebalance_moves_free(struct rebalance_moves *moves);
 
-/* Is it one that a rebalance may move at all? */
+/* Whether a rebalance may move this child at all. */
 bool rebalance_may_move(const struct child_record *child);
 /* Whether the child is waiting to move, handing over its state, or stopping. */
 bool rebalance_is_leaving(const struct child_record *child);

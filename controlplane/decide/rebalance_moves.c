@@ -20,7 +20,7 @@ struct place {
     struct node_memory memory; /* with that of the children that arrive */
     GPtrArray *movable;        /* const struct child_record *; NULL: not fetched yet */
     guint next;                /* of these: the first that has not been examined */
-    bool done;                 /* it has none to give */
+    bool done;                 /* no more children can be moved off it */
 };
 
 struct search {
@@ -61,7 +61,7 @@ bool rebalance_is_leaving(const struct child_record *child)
     return child->want_down || child->rare->handoff_index != 0 || child->rare->move_waits;
 }
 
-/* One that is being moved counts where it goes. */
+/* A child that is being moved counts on its target node. */
 static bool count_moving(const struct child_record *child, void *data)
 {
     struct search *search = data;
@@ -120,7 +120,7 @@ struct mover {
     struct spread *spread; /* of its service, without itself; NULL: it is not spread */
     size_t size;           /* itself and the followers that come along */
     uint64_t memory_bytes; /* that they need */
-    bool only_fit;         /* evenness alone is no reason yet */
+    bool only_fit;         /* do not move it only to even out the load */
 };
 
 /* How many of the child's preferences the node meets; -1 if it breaks a constraint. */
@@ -157,7 +157,7 @@ static bool is_open(const struct search *search, const struct mover *mover,
     return true;
 }
 
-/* children ÷ weight of `a` against those of `b`, with so many more on each: < 0, 0, > 0. */
+/* Compares children ÷ weight of `a` and `b`, after adding `more_a` and `more_b` children. */
 static int compare_load(const struct place *a, size_t more_a, const struct place *b, size_t more_b)
 {
     uint64_t left = (uint64_t)(a->children + more_a) * b->node->registration->weight;
@@ -269,7 +269,7 @@ static bool is_full(const struct search *search)
     return search->result->moves->len >= search->limit;
 }
 
-/* Whether more than the load decides about its node. */
+/* Whether the child's placement depends on more than the load. */
 static bool is_particular(const struct child_record *child)
 {
     return child->spec->constrained || child->spec->service != NULL;
@@ -293,8 +293,8 @@ static void find_fewest(struct search *search, const struct spread *spread)
     search->fewest.in_zone = in_zone;
 }
 
-/* Could another node have fewer of the replica's peers? It spares the replicas of a service that is
- * well spread a look at every node. */
+/* Could another node have fewer of the replica's peers? This avoids examining every node for each
+ * replica of a well-spread service. */
 static bool may_be_crowded(struct search *search, const struct child_record *replica)
 {
     const struct spread *spread =
@@ -358,7 +358,7 @@ static bool has_emptier(const struct search *search, const struct place *from)
     return false;
 }
 
-/* One child off a node; false when it has none to give. */
+/* Moves one child off the node. Returns false if none can be moved. */
 static bool give_one(struct search *search, struct place *place)
 {
     if (!has_emptier(search, place)) return false;
@@ -379,8 +379,8 @@ static bool give_one(struct search *search, struct place *place)
         }
         if (particular) search->comparisons += search->places->len;
         if (try_child(search, child, place, false)) return true;
-        /* If a child that only the load decides about has no target, neither have the others,
-         * unless its penalties were the cause. */
+        /* If a child that is placed only by load has no target, neither do the others, unless its
+         * penalties were the cause. */
         if (!particular && !has_failed(search, child)) return false;
     }
     return false;

@@ -28,10 +28,10 @@ struct reconciler {
     GHashTable *due_of;   /* name → its struct due */
     GHashTable *unplaced; /* records that fit nowhere; retried when room may have appeared */
     GTree *followers;     /* those of them that have a target; retried when that changes */
-    bool freed;           /* such a retry was put off */
+    bool freed;           /* such a retry was deferred */
     uint64_t retried_ms;  /* the last delayed retry */
     GHashTable *reasons;  /* name → Brood__Assign__Item *: why it fits nowhere, not yet proposed */
-    GHashTable *lost;     /* node → when it was called lost (uint64_t *), for one lease */
+    GHashTable *lost;     /* node → when it was declared lost (uint64_t *), for one lease */
     uint64_t outage_until_ms; /* one lease after most nodes were last missing */
     struct brake brake;
     bool all_ready; /* every node with a lease was ready at the last tick, and none has changed */
@@ -183,8 +183,8 @@ static bool may_free_a_place(const struct event *event)
 void reconciler_observe(struct reconciler *reconciler, const struct event *event)
 {
     if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
-        /* A child that has a node is the agent's business; one without may need a place, or may
-         * have ended. */
+        /* A child with a node is handled by its agent. One without may need placement, or may have
+         * ended. */
         if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name))
             list_child(reconciler, event->name);
         followers_each(reconciler->followers, event->name, list_follower, reconciler);
@@ -244,10 +244,10 @@ static bool may_place(const struct round *round, const struct child_record *chil
 static void decide_placement(struct round *round, const struct child_record *child)
 {
     char reason[LIMIT_TEXT_BYTES];
-    /* No wait is longer than this: a later time is of a clock that was set back, or ran ahead on
+    /* No wait is longer than this. A later time means that the clock was set back, or was ahead on
      * another server. */
     bool sound = child->rare->not_before_ms <= round->at_ms + LIMIT_RESTART_WAIT_MS;
-    /* A wait that was over once does not begin again when a clock is set back. */
+    /* A finished wait does not begin again when the clock is set back. */
     bool waits = child->state == BROOD__CHILD_STATE__BACKOFF;
     if (waits && child->rare->not_before_ms > round->at_ms && sound) {
         set_due(round->reconciler, child->name, child->rare->not_before_ms);

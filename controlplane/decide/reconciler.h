@@ -1,4 +1,4 @@
-/* reconciler.h — work list + state + leases + now → commands to propose. Pure.
+/* reconciler.h — derives the commands to propose from a work list, the state and the leases. Pure.
  *
  * Cost follows what changed: children are examined because an event named them, or because a time
  * that they wait for has come. */
@@ -30,12 +30,12 @@ void reconciler_step(struct reconciler *reconciler, const struct state *state, u
 /* Appends one command with the reasons why children fit nowhere, as many as it holds. The caller
  * can delay this to batch them: a log entry per child would slow down other writes. */
 void reconciler_flush_reasons(struct reconciler *reconciler, GPtrArray *commands);
-/* Would they fill that command? */
+/* Whether there are enough reasons to fill that command. */
 bool reconciler_has_many_reasons(const struct reconciler *reconciler);
 
-/* What the leases say of nodes, as commands: silent, heard again, lost. While the brake holds
- * (leases.h) no node is called lost, and no child of a lost one is placed. `now_ms` is
- * CLOCK_BOOTTIME. */
+/* Appends commands that mark nodes as silent, heard again or lost, according to their leases. While
+ * the brake (leases.h) holds, no node is declared lost and no child of a lost node is placed.
+ * `now_ms` is CLOCK_BOOTTIME. */
 void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,
                             struct leases *leases, uint64_t now_ms, GPtrArray *commands);
 /* Until when moves are held, as far as is known; 0: they are not. */

@@ -14,13 +14,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SORT_AFTER 8 /* choices of a round; for fewer it does not pay to sort the nodes */
+#define SORT_AFTER 8 /* choices in a round; sorting the nodes does not pay for fewer */
 
 struct candidate {
     const struct node_record *node;
     size_t children;           /* with those chosen in this round */
     const char *refusal;       /* of the present choice; NULL: fits */
-    const char *constraint;    /* that it does not meet; NULL: it is refused for something else */
+    const char *constraint;    /* the unmet constraint; NULL: refused for another reason */
     struct node_memory memory; /* see memory_of */
     bool lacks_memory;         /* that is its refusal */
     bool fits_followers;       /* it has memory for them too */
@@ -223,13 +223,13 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     if (a->penalty != b->penalty) return a->penalty < b->penalty;
     bool a_last = g_strcmp0(child->previous_node, a->node->name) == 0;
     bool b_last = g_strcmp0(child->previous_node, b->node->name) == 0;
-    /* On a ring the hash is what makes a child stay. */
+    /* With the ring strategy, only the hash keeps a child on its node. */
     if (a_last != b_last && strategy != BROOD__PLACEMENT__STRATEGY__RING) return a_last;
     if (a->preferred != b->preferred) return a->preferred > b->preferred;
     int crowding = peers_compare(a->peers, b->peers);
     if (crowding != 0) return crowding < 0;
     if (a->fits_followers != b->fits_followers) return a->fits_followers;
-    /* Names are walked in their order, so the first of equals stays. */
+    /* Candidates are visited in name order, so the first name wins a tie. */
     return compare_scores(a, b, child, strategy) < 0;
 }
 
@@ -352,7 +352,7 @@ static struct candidate *find_named(const struct scheduler *scheduler, const cha
 
 /* ----------------------------------------------------------------- rankings */
 
-/* is_better for a child that only peers and load decide about. Within a zone, the order does not
+/* is_better for a child that is placed only by peers and load. Within a zone, the order does not
  * depend on the zone's count, so one choice moves only one candidate. */
 static int compare_ranks(const void *a, const void *b, void *data)
 {
@@ -411,8 +411,8 @@ static void rank_by(struct scheduler *scheduler, const struct spread *spread)
         add_rank(scheduler, taken->pdata[i]);
 }
 
-/* find_best's result in O(zones + log nodes), for a child that only peers and load decide about;
- * NULL: ask find_best. */
+/* find_best's result in O(zones + log nodes), for a child that is placed only by peers and load. If
+ * it returns NULL, call find_best. */
 static struct candidate *find_first_ranked(struct scheduler *scheduler,
                                            const struct child_record *child)
 {

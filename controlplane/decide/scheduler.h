@@ -1,4 +1,4 @@
-/* scheduler.h — one child → the best node, or why none fits. Pure. */
+/* scheduler.h — chooses the best node for a child, or explains why none fits. Pure. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_SCHEDULER_H
 #define BROOD_CONTROLPLANE_DECIDE_SCHEDULER_H
 
@@ -24,11 +24,11 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size);
 
-/* What scheduler_choose would do now, and why not each other node; nothing is chosen. The caller
- * frees it with message_free. */
+/* Reports the node that scheduler_choose would choose now, and why it rejects the others, without
+ * recording a choice. The caller frees the result with message_free. */
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child);
 
-/* How well a node suits a name on a ring; the highest has it. */
+/* A node's score for a name under the ring strategy. The highest score wins. */
 double scheduler_ring_score(const char *name, const struct node_record *node);
 /* How many of placement.prefer hold on the node; `spec` NULL: 0. */
 unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildSpec *spec);

@@ -27,7 +27,7 @@ struct spread *spreads_get(GHashTable *spreads, const struct state *state, const
 /* Counts one replica more (1) or fewer (-1) on the node. */
 void spread_add(struct spread *spread, const struct node_record *node, int step);
 
-/* The replicas that a newcomer to a node would find. */
+/* The replicas that are already on a node and in its zone. */
 struct peers {
     size_t in_zone, on_node;
     uint32_t weight; /* of the node */

@@ -83,8 +83,8 @@ static Brood__WitnessSet *witness_set_new(const struct choice *choice)
     return set;
 }
 
-/* A sole witness vouches for itself, so that nobody else can report on it if it dies. A node that
- * is only alone because the others are still starting must not get into that position. */
+/* A sole witness vouches for itself, so nobody else can report on it if it dies. A node must not
+ * become the sole witness merely because the others are still starting. */
 static bool must_wait(struct terms_planner *planner, const struct choice *choice,
                       const Brood__LeaseTerms *terms, uint64_t now_ms)
 {

@@ -21,7 +21,7 @@ static bool kind_is_named(enum waiter_kind kind)
            kind == WAITER_SUPERVISOR || kind == WAITER_ASSIGNMENTS;
 }
 
-/* ------------------------------------------------------------------ what concerns whom */
+/* ------------------------------------------------------------------ matching events */
 
 static bool same(const char *a, const char *b)
 {

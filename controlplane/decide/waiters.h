@@ -1,9 +1,9 @@
-/* waiters.h — readers that wait for something to happen, and which of them to wake.
+/* waiters.h — a table of blocked readers, which decides whom to wake.
  *
- * A waiter says what it is interested in and up to which revision it has seen it. Events, a new
- * revision or the time are brought in; the waiters to wake come out, and are then no longer in the
- * table. Pure; one thread. The cost of an event follows from how many wait for its name and for
- * lists, not from how many wait. */
+ * A waiter states its interest and the last revision that it has seen. The caller passes in events,
+ * a new revision or the time, and gets back the waiters to wake, which are removed from the table.
+ * Pure; one thread. The cost of an event depends on the waiters for its name and for lists, not on
+ * the total number of waiters. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_WAITERS_H
 #define BROOD_CONTROLPLANE_DECIDE_WAITERS_H
 
@@ -46,7 +46,7 @@ struct waiter_groups {
     size_t count;
 };
 
-/* Does the event change what an interest shows? */
+/* Whether the event affects the interest. */
 bool waiter_interest_matches(const struct waiter_interest *interest, const struct event *event,
                              const struct waiter_groups *groups);
 
@@ -64,22 +64,22 @@ struct waiter {
 
 struct waiters;
 struct waiters *waiters_new(void);
-/* There must be none left in it. */
+/* The table must be empty. */
 void waiters_free(struct waiters *waiters);
 
-/* The waiter is the caller's, and stays where it is until it has been woken or removed. */
+/* The caller owns the waiter, and must not move it until it has been woken or removed. */
 void waiters_add(struct waiters *waiters, struct waiter *waiter);
 /* Nothing happens when it is not in the table. */
 void waiters_remove(struct waiters *waiters, struct waiter *waiter);
 size_t waiters_count(const struct waiters *waiters);
-/* Does anyone wait for a group, so that an event's groups are worth being looked up? */
+/* Whether any waiter filters by group. If not, an event's groups need not be looked up. */
 bool waiters_want_groups(const struct waiters *waiters);
 
 /* Each appends the waiters to wake to `woken`, in the order in which they came, and takes them out
  * of the table. */
 void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken);
-/* All of a kind: what they show has changed in a way that no event reports. */
+/* Wakes all waiters of a kind, after a change that no event reports. */
 void waiters_wake_kind(struct waiters *waiters, enum waiter_kind kind, GPtrArray *woken);
 void waiters_wake_revision(struct waiters *waiters, uint64_t revision, GPtrArray *woken);
 void waiters_wake_due(struct waiters *waiters, uint64_t now_ms, GPtrArray *woken);

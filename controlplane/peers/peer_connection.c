@@ -80,7 +80,7 @@ void peer_connection_refuse_tls(struct peer_connection *connection)
 void peer_connection_let_go(struct peer_connection *connection)
 {
     connection->tcp = NULL;
-    connection->handles--; /* the timer is one more, so that it is not the last */
+    connection->handles--; /* never the last handle: the timer is still open */
     peer_connection_close(connection);
 }
 
@@ -118,11 +118,11 @@ void peer_connection_expect(struct peer_connection *connection, uint64_t limit_m
     uv_timer_start(&connection->timer, on_deadline, limit_ms, 0);
 }
 
-/* Nagle's algorithm holds small messages back until the last one is acknowledged, which the peer's
- * kernel delays by 40 ms. libraft queues all that a peer has not acknowledged, again with each
- * heartbeat, without a bound: so a peer that accepts nothing must be given up. And it must be soon:
- * the kernel repeats what is lost after 0.2, 0.4, 0.8, 1.6 s, while a new connection would have
- * served. Where an option is refused the connection still serves. */
+/* Nagle's algorithm delays small messages until the previous one is acknowledged, which the peer's
+ * kernel delays by 40 ms. libraft queues all unacknowledged entries again with each heartbeat,
+ * without a limit, so a connection that makes no progress must be dropped. That must happen
+ * quickly, because the kernel retransmits after 0.2, 0.4, 0.8 and 1.6 s, when a new connection
+ * might already work. A failure to set an option is ignored. */
 void peer_connection_set_options(struct peer_connection *connection)
 {
     uv_os_fd_t descriptor;
@@ -185,7 +185,7 @@ static void await_bytes(struct peer_connection *connection)
     if (status != 0 && status != UV_EALREADY) peer_connection_close(connection);
 }
 
-/* Reads what TLS has; false: more must be received, or the connection has ended. */
+/* Reads decrypted bytes. Returns false if more input is needed, or the connection has ended. */
 static bool read_sealed(struct peer_connection *connection)
 {
     size_t size = 0;

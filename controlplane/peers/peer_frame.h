@@ -7,9 +7,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* What follows the header of one message. libraft puts all entries that a peer lacks into a single
- * message, and a whole snapshot: less than this would leave a big cluster's straggler behind for
- * ever. */
+/* The limit for the payload of one message. libraft sends all entries that a peer lacks, or a whole
+ * snapshot, in a single message. With a lower limit, a lagging server of a large cluster could
+ * never catch up. */
 #define PEER_PAYLOAD_MAX (1024ull * 1024 * 1024)
 /* In one message: the largest --snapshot-threshold plus --snapshot-trailing. */
 #define PEER_ENTRIES_MAX (2u * 1000 * 1000)
@@ -20,8 +20,8 @@ enum peer_frame_part {
     PEER_FRAME_WHOLE,   /* a header that is examined in one piece */
     PEER_FRAME_COUNT,   /* the fixed part of entries' header */
     PEER_FRAME_ENTRY,   /* one entry's header */
-    PEER_FRAME_REST,    /* what the header has behind that */
-    PEER_FRAME_PAYLOAD, /* bytes that mean nothing to libraft's parser */
+    PEER_FRAME_REST,    /* the rest of the header */
+    PEER_FRAME_PAYLOAD, /* opaque to libraft's parser */
     PEER_FRAME_BROKEN
 };
 
@@ -34,8 +34,9 @@ struct peer_frame {
 };
 
 void peer_frame_begin(struct peer_frame *frame);
-/* The next `size` bytes of the stream. False: they end a header that libraft must not see, or the
- * stream was broken before; hand none of them on. Before that nothing harmful was complete. */
+/* Checks the next `size` bytes of the stream. Returns false if they complete an invalid header, or
+ * if the stream was already broken; then pass none of them to libraft. Bytes accepted earlier are
+ * harmless. */
 bool peer_frame_check(struct peer_frame *frame, const uint8_t *bytes, size_t size);
 
 #endif

@@ -228,7 +228,7 @@ void peer_handshake_resume(struct peer_connection *connection)
     }
 }
 
-/* What has been replaced on the disk is in use from this connection on. */
+/* Reloads the credentials first, so that this connection uses any replaced files. */
 void peer_handshake_begin(struct peer_connection *connection)
 {
     connection->ticket = tls_watch_reload(connection->stream->credentials);

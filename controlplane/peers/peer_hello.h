@@ -59,9 +59,10 @@ enum peer_refusal {
 /* As the end of a sentence about the peer: "belongs to another cluster". */
 const char *peer_refusal_text(enum peer_refusal refusal);
 
-/* `cluster` names a cluster for all of its life: the SHA-256 of a text that all of its servers know
- * (peer_cluster_digest). All zero: this server does not know yet, as one that joins with an empty
- * directory; such a one accepts any, and is accepted by all, as long as it can prove itself. */
+/* `cluster` identifies a cluster permanently: it is the SHA-256 of a text that all of its servers
+ * know (peer_cluster_digest). It is all zero on a server that does not know it yet, such as one
+ * that joins with an empty directory. That matches any cluster, provided that authentication
+ * succeeds. */
 struct peer_hello {
     uint64_t from, to; /* server ids */
     uint8_t cluster[PEER_CLUSTER_SIZE];
@@ -70,7 +71,7 @@ struct peer_hello {
     char address[PEER_ADDRESS_SIZE]; /* where the connector can be dialled */
 };
 struct peer_challenge {
-    enum peer_refusal refusal; /* when it is one, nothing else counts */
+    enum peer_refusal refusal; /* unless PEER_ACCEPTED, the rest is unused */
     uint64_t from, to;
     uint8_t cluster[PEER_CLUSTER_SIZE];
     uint8_t nonce[PEER_NONCE_SIZE];
@@ -80,7 +81,7 @@ struct peer_verdict {
     uint8_t proof[PEER_PROOF_SIZE];
 };
 
-/* Do these bytes, the first ones of a connection, look like one of the four, or like TLS? */
+/* Whether the first bytes of a connection look like a handshake message, or like TLS. */
 bool peer_message_begins(const uint8_t *bytes, size_t size);
 bool peer_tls_begins(const uint8_t *bytes, size_t size);
 
@@ -107,11 +108,11 @@ struct peer_self {
     uint8_t cluster[PEER_CLUSTER_SIZE];
     bool proves;
 };
-/* `expected`: the address under which the cluster's configuration has hello->from; NULL: it is not
- * in there (this server may lag behind). */
+/* `expected` is the address of hello->from in the cluster's configuration, or NULL if it is not
+ * listed (this server may lag behind). */
 enum peer_refusal peer_hello_check(const struct peer_self *self, const struct peer_hello *hello,
                                    const char *expected);
-/* Of the response to a hello that `self` has sent to server `to`. */
+/* Checks the response to a hello that `self` has sent to server `to`. */
 enum peer_refusal peer_challenge_check(const struct peer_self *self, uint64_t to,
                                        const struct peer_challenge *challenge);
 

@@ -1,8 +1,8 @@
 /* peer_internal.h — what the files of peer_stream share: the transport and its connections.
  *
- * A connection lives through: dialling (outbound), TLS, the introduction, and then either it hands
- * its stream to libraft and ends, or it pumps until one side ends. It is freed when its last handle
- * has closed; until then every step examines `closing` first. */
+ * A connection goes through dialling (if outbound), TLS and the handshake. Then it either passes
+ * its stream to libraft and closes, or relays bytes (peer_pump.c) until one side closes. It is
+ * freed when its last handle has closed; until then every step examines `closing` first. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 
@@ -25,7 +25,7 @@ struct peer_stream {
     int hangups; /* an epoll set of the outgoing connections; -1: none */
     uv_poll_t hangups_poll;
     bool listening, watching, closing;
-    unsigned lookups;       /* of names, going on */
+    unsigned lookups;       /* DNS lookups in progress */
     GPtrArray *connections; /* the oldest first */
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
@@ -68,12 +68,12 @@ struct peer_connection {
     } reading;
     struct {
         uv_write_t request;
-        GByteArray *sealed; /* what TLS has made of it */
+        GByteArray *sealed; /* the encrypted bytes */
         peer_done done;
     } writing;
     uint64_t ticket;      /* of the awaited tls_watch_reload; 0: none */
-    GPtrArray *secrets;   /* as they were then; NULL: none */
-    GBytes *secret;       /* of these, the one that is proved */
+    GPtrArray *secrets;   /* as of the handshake; NULL: none */
+    GBytes *secret;       /* the one used for the proofs */
     struct peer_tls *tls; /* NULL: plain */
     peer_done secured;
 
@@ -92,11 +92,11 @@ struct peer_connection {
 struct peer_connection *peer_connection_new(struct peer_stream *stream, enum peer_role role);
 /* Restarts that timer. */
 void peer_connection_expect(struct peer_connection *connection, uint64_t limit_ms);
-/* Ends it; the rest happens from the loop. May be called again. */
+/* Starts to close the connection; the loop completes that. May be called repeatedly. */
 void peer_connection_close(struct peer_connection *connection);
-/* The same, with a line in the log about the peer. */
+/* Logs the refusal and closes the connection. */
 void peer_connection_refuse(struct peer_connection *connection, enum peer_refusal refusal);
-/* The same for what TLS has found: who refuses whom, and why, is known to both sides. */
+/* The same for a TLS failure. Both sides learn which of them refused, and why. */
 void peer_connection_refuse_tls(struct peer_connection *connection);
 /* One of its handles has closed; the last one frees the connection. */
 void peer_connection_released(struct peer_connection *connection);
@@ -104,9 +104,9 @@ void peer_connection_released(struct peer_connection *connection);
 void peer_connection_let_go(struct peer_connection *connection);
 void peer_connection_set_options(struct peer_connection *connection);
 
-/* Reads at least `least` and at most `most` bytes, exactly what the other side has written when
- * these are equal; of a plain connection no byte more is taken from the socket. `bytes` must stay.
- * One read at a time. When the connection ends first it is closed, and `done` not called. */
+/* Reads at least `least` and at most `most` bytes. Without TLS, no further bytes are taken from the
+ * socket. `bytes` must stay valid until `done`. One read at a time. If the connection ends first,
+ * it is closed and `done` is not called. */
 void peer_connection_read(struct peer_connection *connection, uint8_t *bytes, size_t least,
                           size_t most, peer_read_done done);
 /* Writes all; `bytes` must stay until `done`. One write at a time. */
@@ -115,9 +115,9 @@ void peer_connection_write(struct peer_connection *connection, const uint8_t *by
 /* Performs the TLS handshake, before anything is read or written. */
 void peer_connection_secure(struct peer_connection *connection, peer_done done);
 
-/* ---- peer_handshake.c: introduces, then hands over. */
+/* ---- peer_handshake.c: authenticates the peer, then passes the stream to libraft. */
 void peer_handshake_begin(struct peer_connection *connection);
-/* The files have been read again, or that takes too long. */
+/* Continues after the credentials have been reloaded, or the wait for that has timed out. */
 void peer_handshake_resume(struct peer_connection *connection);
 
 /* ---- peer_pump.c */
@@ -138,7 +138,7 @@ void peer_stream_forget(struct peer_connection *connection);
 /* The peer may talk to libraft: hands the stream over. */
 void peer_stream_hand_over(struct peer_connection *connection);
 
-/* A line about a refusal, once a minute for each reason; `by_us` false: the peer refuses us. */
+/* Logs a refusal, at most once a minute for each reason. `by_us` is false if the peer refused. */
 void peer_stream_log(struct peer_connection *connection, bool by_us, enum peer_refusal refusal,
                      const char *detail);
 

@@ -9,7 +9,7 @@ struct peer_options {
      * for both ends of a connection. NULL: the server takes part on a loopback address only. */
     struct tls_watch *credentials;
     /* A text that names the cluster, the same on all of its servers and for all of its life. NULL:
-     * not known yet; then the first peer that proves itself supplies it. */
+     * not known yet; then the first authenticated peer supplies it. */
     const char *cluster;
 };
 

@@ -1,12 +1,12 @@
-/* peer_probe.c — whether a peer's machine is there. A kernel completes a TCP handshake even for a
- * process that has stalled, and keeps the outcome until it is asked: so the loop is not involved.
- */
+/* peer_probe.c — checks whether a peer's machine is reachable. A kernel completes a TCP handshake
+ * even for a stalled process. The result is queried later, so the loop is not involved. */
 #include "controlplane/peers/peer_internal.h"
 
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Kept, because a name may have several addresses, or be served by the machine that is lost. */
+/* Cached, because a name may have several addresses, or its DNS server may be on the lost
+ * machine. */
 struct socket_address {
     struct sockaddr_storage storage;
     int size;

@@ -1,4 +1,4 @@
-/* peer_proof.h — what a server proves with the cluster's shared secret (see peer_hello.h). */
+/* peer_proof.h — proofs of knowing the cluster's shared secret (see peer_hello.h). */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_PROOF_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_PROOF_H
 

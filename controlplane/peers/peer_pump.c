@@ -2,12 +2,12 @@
  * validated (peer_frame.h).
  *
  * libraft has one end of a pair of sockets, the pump the other one. Each connection carries
- * messages one way only, from its connector. What is read is written, and only then more is read:
- * so neither side can fill this server's memory. A write that lasts longer than PEER_STUCK_MS, the
- * end of either side, or a byte that comes the other way, closes both.
+ * messages one way only, from its connector. More is read only after the previous bytes are
+ * written, so neither side can fill this server's memory. A write that lasts longer than
+ * PEER_STUCK_MS, the end of either side, or a byte that comes the other way, closes both.
  *
- * Most writes are over before more arrives. So reading is not stopped for each, which takes system
- * calls, but only when libuv asks for room during one. */
+ * Most writes complete before more data arrives. To save system calls, reading is stopped only if
+ * libuv requests a buffer during a write. */
 #include "controlplane/peers/peer_internal.h"
 
 #include <sys/socket.h>
@@ -16,7 +16,7 @@
 #define CHUNK (64 * 1024)
 #define TICK_MS 1000
 
-/* peer_frame.c has libraft's numbers of its own, to be pure. */
+/* peer_frame.c has its own copy of these constants, so that it does not depend on libraft. */
 G_STATIC_ASSERT(RAFT_IO_APPEND_ENTRIES == 1 && RAFT_IO_APPEND_ENTRIES_RESULT == 2 &&
                 RAFT_IO_REQUEST_VOTE == 3 && RAFT_IO_REQUEST_VOTE_RESULT == 4 &&
                 RAFT_IO_INSTALL_SNAPSHOT == 5 && RAFT_IO_TIMEOUT_NOW == 6);

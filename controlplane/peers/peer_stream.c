@@ -95,7 +95,7 @@ static void on_hangups(uv_poll_t *poll, int status, int events)
         notify_hangup(stream, event.data.u64);
 }
 
-/* Best effort, here and below: without it the election timeout notices. */
+/* Best effort, here and below: otherwise the election timeout detects the loss. */
 static void open_hangups(struct peer_stream *stream)
 {
     int set = epoll_create1(EPOLL_CLOEXEC);
@@ -238,7 +238,7 @@ static bool is_loopback(const struct sockaddr *address)
     return uv_ip_name(address, host, sizeof host) == 0 && address_host_is_loopback(host);
 }
 
-/* Do its peers have to prove who they are? */
+/* Whether peers must authenticate. */
 static bool is_guarded(const struct peer_stream *stream)
 {
     return stream->credentials != NULL;
@@ -295,7 +295,7 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     struct peer_stream *stream = transport->impl;
     uv_getaddrinfo_t lookup;
     stream->accepted = accepted;
-    int status = look_up(stream, &lookup, stream->address, NULL); /* waits: nothing runs yet */
+    int status = look_up(stream, &lookup, stream->address, NULL); /* blocks; nothing runs yet */
     if (status != 0) {
         g_snprintf(stream->error, sizeof stream->error, "cannot resolve %s: %s", stream->address,
                    uv_strerror(status));
@@ -340,7 +340,7 @@ static void dial(struct peer_connection *connection, const struct sockaddr *addr
         peer_connection_close(connection);
 }
 
-/* Of several addresses any may be the one that responds: libraft tries again soon. */
+/* Picks one of the addresses at random. If it does not respond, libraft retries soon. */
 static const struct addrinfo *choose(const struct addrinfo *found)
 {
     int count = 0;
@@ -364,7 +364,7 @@ static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *
     peer_connection_released(connection);
 }
 
-/* Numbers need no lookup. */
+/* A numeric address needs no lookup. */
 static bool dial_number(struct peer_connection *connection, const char *address)
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];

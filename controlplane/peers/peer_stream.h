@@ -21,13 +21,13 @@
 #define PEER_DIAL_MS 500
 #define PEER_HANDSHAKE_MS 3000
 #define PEER_RELOAD_WAIT_MS 50 /* for the credentials to be reread before a handshake */
-#define PEER_UNHEARD_MS 1000   /* without an acknowledgement the kernel gives a connection up */
-#define PEER_STUCK_MS 3000     /* a peer that accepts nothing for so long is given up */
+#define PEER_UNHEARD_MS 1000   /* the kernel drops a connection unacknowledged for this long */
+#define PEER_STUCK_MS 3000     /* a peer that reads nothing for this long is dropped */
 
 struct peer_hooks {
     void *data;
-    /* The address under which the cluster's configuration has the server; NULL: it has not.
-     * Borrowed until the next call into libraft. */
+    /* The server's address in the cluster's configuration, or NULL. Borrowed until the next call
+     * into libraft. */
     const char *(*address_of)(void *data, uint64_t id);
     /* A server that this one has dialled has closed or refused the connection. May be NULL. */
     void (*hung_up)(void *data, uint64_t id);
@@ -39,22 +39,22 @@ struct peer_stream;
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
                                      const struct peer_hooks *hooks, GError **error);
-/* For raft_uv_init; stays the stream's. */
+/* For raft_uv_init. The stream keeps ownership. */
 struct raft_uv_transport *peer_stream_transport(struct peer_stream *stream);
-/* Those of its options. Accepts NULL: a server that is alone. */
+/* The credentials from the stream's options. Accepts NULL (a server without networking). */
 struct tls_watch *peer_stream_credentials(const struct peer_stream *stream);
-/* Why this server and server `id`, which it has called, refuse each other; NULL: they do not.
+/* Why the last outgoing connection to server `id` was refused, by either side; NULL if it was not.
  * Borrowed. */
 const char *peer_stream_refusal(const struct peer_stream *stream, uint64_t id);
 
 /* Opens a TCP connection to server `id`, on which nothing is sent. Does nothing for a server that
  * was never reached. One at a time. Both accept NULL. */
 void peer_stream_begin_probe(struct peer_stream *stream, uint64_t id);
-/* Ends it. True if one was under way and has not connected: the machine is unreachable, or the
- * server has ended. One that has only stalled still connects. */
+/* Ends the probe. Returns true if one was in progress and has not connected, which means that the
+ * machine is unreachable or the server has exited. A stalled server still accepts connections. */
 bool peer_stream_end_probe(struct peer_stream *stream);
 
-/* Why it could not listen, after raft_start has failed; "" when it is not to blame. */
+/* After raft_start has failed: why the stream could not listen, or "" if the cause is elsewhere. */
 const char *peer_stream_error(const struct peer_stream *stream);
 /* After libraft's close callback, or before libraft has started. Accepts NULL. */
 void peer_stream_free(struct peer_stream *stream);

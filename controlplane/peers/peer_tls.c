@@ -11,8 +11,8 @@ struct peer_tls {
     gnutls_session_t session;
     enum peer_role role;
     uint8_t received[PEER_TLS_CHUNK];
-    size_t from, to; /* what of it has not been used */
-    bool heard;      /* anything */
+    size_t from, to; /* the unread part of `received` */
+    bool heard;      /* any bytes have been received */
     GByteArray *out;
     struct peer_tls_end end;
 };
