@@ -39,7 +39,7 @@ static void on_cluster(const struct call_response *response, void *data)
         if (!cluster->servers[i]->has_id || cluster->servers[i]->id == watch->id) return;
     g_warning(
         "server %" G_GUINT64_FORMAT
-        " has been removed from cluster %s; exiting. Do not start it with this data directory "
+        " has been removed from the cluster %s; exiting. Do not start it with this data directory "
         "again. A replacement server requires an empty data directory and a new --id",
         watch->id, watch->cluster_id);
     server_end_removed(watch->server);

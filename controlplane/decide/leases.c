@@ -312,7 +312,7 @@ char *agent_stall_describe(const struct agent_stall *stall)
     if (stall->stalled_ms > 0) {
         return g_strdup_printf("the agent is not responding%s%s; running children continue, "
                                "but none can be started or stopped",
-                               what[0] != '\0' ? ", " : "", what);
+                               what[0] != '\0' ? " while " : "", what);
     }
     return g_strdup_printf("%s has been in progress for %" G_GINT64_FORMAT " s", what,
                            stall->waited_ms / 1000);

@@ -279,7 +279,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
     if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
         candidate->refusal = "the child failed to start there";
     if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)
-        candidate->refusal = "full";
+        candidate->refusal = "child limit reached";
     if (candidate->refusal == NULL && apart != NULL) {
         g_assert(spec != NULL);
         const char *node = candidate->node->name;

@@ -174,7 +174,7 @@ START_TEST(the_children_of_a_hanging_agent_are_unknown_and_stay_on_its_node)
     }
     ck_assert_str_eq(place_of("c2"), "n2");
     ck_assert(g_str_has_prefix(state_node(state, "n2")->reason,
-                               "the agent is not responding, writing; "));
+                               "the agent is not responding while writing; "));
     renewal.stall.stalled_ms = 0; /* a part of it still waits, but it can do other things */
     renew_n2(leases, renewal, 10000);
     ck_assert(is_shown_running("c2"));

@@ -84,7 +84,7 @@ def wait_removed(server):
     code = server.process.wait(20 * server.cluster.slow)
     expect_equal(code, REMOVED, f"exit code of server {server.number}")
     expect(
-        "has been removed from cluster" in server.log_text(),
+        "has been removed from the cluster" in server.log_text(),
         "it did not say that it was removed",
     )
 
