@@ -93,8 +93,7 @@ bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error)
 static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
 {
     struct statvfs disk;
-    if (statvfs(folder, &disk) != 0)
-        return fail_errno(error, "cannot get the free space of", folder);
+    if (statvfs(folder, &disk) != 0) return fail_errno(error, "get the free space of", folder);
     uint64_t reserve = disk_reserve_bytes(disk_reserve, (uint64_t)disk.f_blocks * disk.f_frsize, 0);
     uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     if (free_bytes >= reserve) return true;
@@ -151,7 +150,7 @@ bool backups_prune(const char *folder, uint64_t at_ms, unsigned keep, GError **e
         guint last = names->len - 1;
         guint next = strcmp(g_ptr_array_index(names, last), newest) > 0 ? last : 0;
         g_autofree char *path = g_build_filename(folder, g_ptr_array_index(names, next), NULL);
-        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "cannot remove", path);
+        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
         g_ptr_array_remove_index(names, next);
     }
     remove_left_behind(folder);

@@ -274,7 +274,7 @@ bool readmission_finish(const char *data_dir, bool *moved, GError **error)
     g_autofree char *path = g_build_filename(data_dir, REJOIN_FILE, NULL);
     if (!raft_directory_move_aside(data_dir, aside, error)) return false;
     if (!write_successor(data_dir, aside, kept, error)) return false;
-    if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
+    if (unlink(path) != 0) return fail_errno(error, "remove", path);
     g_message("the damaged files of server %" G_GUINT64_FORMAT
               " were moved to '%s'; this server's id is now %" G_GUINT64_FORMAT,
               kept->old_id, aside, kept->new_id);

@@ -236,7 +236,7 @@ int server_main(const struct config *config, GError **error)
     mallopt(M_MMAP_THRESHOLD, 512 * 1024);
     mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
     if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
-        fail_errno(error, "cannot create the data directory", config->data_dir);
+        fail_errno(error, "create the data directory", config->data_dir);
         return EXIT_FAILURE;
     }
     int exit_code;

@@ -19,19 +19,19 @@
 static int lock_directory(const char *data_dir, GError **error)
 {
     if (g_mkdir_with_parents(data_dir, 0700) != 0) {
-        fail_errno(error, "cannot create the data directory", data_dir);
+        fail_errno(error, "create the data directory", data_dir);
         return -1;
     }
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
     int lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (lock < 0) {
-        fail_errno(error, "cannot open the lock file", path);
+        fail_errno(error, "open the lock file", path);
         return -1;
     }
     if (flock(lock, LOCK_EX | LOCK_NB) != 0) {
         if (errno == EWOULDBLOCK)
             error_set(error, ERROR_FAILED, "another server uses the data directory '%s'", data_dir);
-        else fail_errno(error, "cannot lock", path);
+        else fail_errno(error, "lock", path);
         close(lock);
         return -1;
     }
@@ -86,7 +86,7 @@ static bool remove_log_up_to(const char *files, uint64_t index, GError **error)
         bool closed = sscanf(name, "%llu-%llu%n", &first, &last, &used) == 2 && name[used] == '\0';
         if (!closed || first > index) continue;
         g_autofree char *path = g_build_filename(files, name, NULL);
-        if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
+        if (unlink(path) != 0) return fail_errno(error, "remove", path);
     }
     return new_file_sync_folder(files, error);
 }
@@ -106,7 +106,7 @@ static bool finish_install(const char *data_dir, GError **error)
     bool interrupted =
         sscanf(text, "%llu %llu", &term, &index) == 2 && has_snapshot_of(files, term, index);
     if (interrupted && !remove_log_up_to(files, index, error)) return false;
-    if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
+    if (unlink(path) != 0) return fail_errno(error, "remove", path);
     return new_file_sync_folder(files, error);
 }
 
@@ -206,7 +206,7 @@ char *raft_directory_files(const char *data_dir, GError **error)
 {
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     if (mkdir(files, 0700) != 0 && errno != EEXIST) {
-        fail_errno(error, "cannot create", files);
+        fail_errno(error, "create", files);
         return NULL;
     }
     if (!new_file_sync_folder(data_dir, error)) return NULL;
@@ -218,12 +218,12 @@ static bool move_into(const char *data_dir, const char *name, const char *into, 
     g_autofree char *from = g_build_filename(data_dir, name, NULL);
     g_autofree char *to = g_build_filename(into, name, NULL);
     if (rename(from, to) == 0 || errno == ENOENT) return true;
-    return fail_errno(error, "cannot move", from);
+    return fail_errno(error, "move", from);
 }
 
 bool raft_directory_move_aside(const char *data_dir, const char *into, GError **error)
 {
-    if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "cannot create", into);
+    if (mkdir(into, 0700) != 0 && errno != EEXIST) return fail_errno(error, "create", into);
     return move_into(data_dir, "raft", into, error) &&
            move_into(data_dir, "raft.mark", into, error) && new_file_sync_folder(into, error) &&
            new_file_sync_folder(data_dir, error);
@@ -269,7 +269,7 @@ bool raft_directory_empty_files(const char *data_dir, GError **error)
     if (directory == NULL) return false;
     while ((name = g_dir_read_name(directory)) != NULL) {
         g_autofree char *path = g_build_filename(files, name, NULL);
-        if (unlink(path) != 0) return fail_errno(error, "cannot remove", path);
+        if (unlink(path) != 0) return fail_errno(error, "remove", path);
     }
     return new_file_sync_folder(files, error);
 }

@@ -52,10 +52,10 @@ static bool copy_data(int from, int to)
 static bool copy_file(const char *source, const char *target, GError **error)
 {
     int from = open(source, O_RDONLY | O_CLOEXEC);
-    if (from < 0) return fail_errno(error, "cannot read", source);
+    if (from < 0) return fail_errno(error, "read", source);
     int to = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     bool done = to >= 0 && copy_data(from, to);
-    if (!done) fail_errno(error, "cannot copy", source);
+    if (!done) fail_errno(error, "copy", source);
     close(from);
     if (to >= 0) close(to);
     return done;
