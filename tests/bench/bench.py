@@ -238,3 +238,9 @@ def cpu_ns(pid):
         with open(f"/proc/{pid}/task/{task}/schedstat", encoding="ascii") as file:
             total += int(file.read().split()[0])
     return total
+
+
+def process_cpu_ms(pid):
+    """Unlike cpu_ns, this includes threads that have exited."""
+    process_clock = ~pid << 3 | 2  # what clock_getcpuclockid(3) returns on Linux
+    return time.clock_gettime_ns(process_clock) / 1e6

@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from bench import group, median, report
+from bench import group, median, process_cpu_ms, report
 from harness import expect, wait_until
 
 IDLE_COUNT, IDLE_S = 100, 20  # a multiple of the sampling period
@@ -19,12 +19,6 @@ def start_sampled(cluster, count):
         return sum(child["cpu_millis"] is not None for child in children) == count
 
     wait_until("all have been sampled twice", sampled, 120, 1)
-
-
-def process_cpu_ms(pid):
-    """Unlike bench.cpu_ns, this includes threads that have ended, as the sampling thread may."""
-    process_clock = ~pid << 3 | 2  # what clock_getcpuclockid(3) returns on Linux
-    return time.clock_gettime_ns(process_clock) / 1e6
 
 
 def idle(cluster):

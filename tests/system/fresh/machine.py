@@ -12,9 +12,9 @@ import tempfile
 import threading
 import urllib.parse
 
-import harness
 from distribution import debootstrap
 from harness import call, expect
+from isolation import Cgroups
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLONE_NEWNET, PR_SET_PDEATHSIG = 0x40000000, 1
@@ -78,41 +78,6 @@ def relay(listener, address):
 
 
 # ---------------------------------------------------------------- a machine
-
-
-class Cgroups:
-    """A cgroup below ours in each hierarchy that allows one, so that all cgroups which a machine
-    makes can be removed."""
-
-    def __init__(self, name):
-        with open("/proc/self/cgroup", encoding="utf-8") as file:
-            own = {
-                controllers: path
-                for _, controllers, path in (line.strip().split(":", 2) for line in file)
-            }
-        with open("/proc/self/mountinfo", encoding="utf-8") as file:
-            mounts = [line.split() for line in file if " - cgroup" in line]
-        self.directories = []
-        for fields in mounts:
-            controllers = "" if "cgroup2" in fields else os.path.basename(fields[4])
-            directory = os.path.join(fields[4] + own.get(controllers, ""), name)
-            with contextlib.suppress(OSError):
-                os.mkdir(directory)
-                self.directories.append(directory)
-
-    def enter(self):
-        """Called between fork and exec. Some hierarchies (cpuset) refuse processes until they are
-        configured."""
-        for directory in self.directories:
-            with contextlib.suppress(OSError), open(
-                f"{directory}/cgroup.procs", "w", encoding="utf-8"
-            ) as file:
-                file.write("0")
-
-    def remove(self):
-        for directory in self.directories:
-            for place, _, _ in os.walk(directory, topdown=False):
-                harness.wait_until(f"{place} is empty", lambda place=place: os.rmdir(place) is None)
 
 
 class Machine:
