@@ -129,12 +129,13 @@ static void forward_done(struct call_response *received, void *data)
     case CLIENT_CANCELLED:
         if (is_repeatable(request)) {
             if (wait_for_leader(request)) break;
-            response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not answer: %s",
+            response_problem(request, FAULT_UNAVAILABLE, "", "the leader did not respond: %s",
                              received->error);
         } else {
-            response_problem(request, FAULT_UNKNOWN_OUTCOME, "",
-                             "the leader did not answer, so it may or may not have happened: %s",
-                             received->error);
+            response_problem(
+                request, FAULT_UNKNOWN_OUTCOME, "",
+                "the leader did not respond, so the request may or may not have taken effect: %s",
+                received->error);
         }
         break;
     }
@@ -302,8 +303,9 @@ static void forward_to_leader(struct request *request)
                          status->failed ? status->failure : "");
     } else if (request->forwarded ||
                status->leader_id == request->thread->server->options.server_id) {
-        response_problem(request, FAULT_NO_LEADER, "",
-                         "the leader is changing: this server does not lead, or not yet");
+        response_problem(
+            request, FAULT_NO_LEADER, "",
+            "the leader is changing: this server is not the leader, or is not ready yet");
     } else if (request->redirect && !request->caller.proxied) {
         /* A proxy's client may be unable to reach the leader's own address. */
         redirect(request, status->leader_http);
@@ -320,6 +322,6 @@ bool forward_unless_leader(struct request *request)
     }
     if (!is_late(request)) return false;
     response_problem(request, FAULT_NO_LEADER, "",
-                     "it was forwarded to the leader of another term");
+                     "the leader changed after the request was forwarded");
     return true;
 }

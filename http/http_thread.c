@@ -288,7 +288,7 @@ static bool start_thread(struct http_thread *thread, GError **error)
     uv_timer_init(&thread->loop, &thread->wait_timer);
     int code = uv_async_init(&thread->loop, &thread->async, on_async);
     if (code != 0)
-        return error_set(error, ERROR_FAILED, "start an HTTP thread: %s", uv_strerror(code));
+        return error_set(error, ERROR_FAILED, "cannot start an HTTP thread: %s", uv_strerror(code));
     thread->thread = background_thread_start("http", thread_main, thread, error);
     return thread->thread != NULL;
 }
@@ -329,7 +329,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
     g_mutex_init(&thread->mutex);
     thread->waiters = waiters_new();
     if (uv_loop_init(&thread->loop) != 0) {
-        error_set(error, ERROR_FAILED, "start an HTTP thread's loop");
+        error_set(error, ERROR_FAILED, "cannot create the event loop of an HTTP thread");
         close(listen_fd);
         goto free_waiters;
     }

@@ -78,13 +78,14 @@ static void append_seconds(GString *out, const char *name, const char *help, uin
 static void append_audit(GString *out, struct audit *audit)
 {
     struct audit_counts counts = audit_get_counts(audit);
-    append_head(out, "brood_refusals_total", "counter", "Requests refused for their credentials.");
+    append_head(out, "brood_refusals_total", "counter",
+                "Requests rejected because of missing or insufficient credentials.");
     g_string_append_printf(out,
                            "brood_refusals_total{code=\"unauthorized\"} %" G_GUINT64_FORMAT "\n"
                            "brood_refusals_total{code=\"forbidden\"} %" G_GUINT64_FORMAT "\n",
                            counts.unauthorized, counts.forbidden);
     append_value(out, "brood_audit_dropped_total", "counter",
-                 "Audit lines that the journal was too slow for.", counts.dropped);
+                 "Audit log lines dropped because the journal was too slow.", counts.dropped);
 }
 
 struct tally {
@@ -133,10 +134,10 @@ static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
 {
     if (tolerance == NULL) return;
     append_value(out, "brood_server_failures_tolerated", "gauge",
-                 "How many more servers may fail without a loss of quorum; on the leader.",
+                 "How many more servers may fail without a loss of quorum (leader only).",
                  tolerance->server_failures);
     append_value(out, "brood_nodes_at_risk", "gauge",
-                 "Nodes that would stop their children in an outage of the servers; on the leader.",
+                 "Nodes that would stop their children in an outage of the servers (leader only).",
                  tolerance->nodes_at_risk);
 }
 
@@ -158,9 +159,10 @@ static void append_alarms(GString *out, struct request *request)
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
                  request->shown_index);
     append_value(out, "brood_stops_killed_total", "counter",
-                 "Stops that had to kill: the child did not end within its shutdown_ms.", kills);
+                 "Stops that killed a child because it did not exit within its shutdown_ms.",
+                 kills);
     append_by_code(out, "brood_alarms",
-                   "Alarms as in GET /v1/cluster, by code; on a follower only those about itself.",
+                   "Alarms as in GET /v1/cluster, by code; a follower reports only its own.",
                    alarms);
     append_by_code(out, "brood_warnings", "Warnings as in GET /v1/cluster, by code.", warnings);
     append_tolerance(out, tolerance);
@@ -182,7 +184,7 @@ static void append_counts(GString *out, struct request *request)
     request_read_unlock(request);
     if (agent.role != TLS_NOBODY) {
         append_value(out, "brood_agent_certificate_expiry_timestamp_seconds", "gauge",
-                     "When the first of the agents' certificates expires.",
+                     "Earliest expiry time of the agents' certificates.",
                      (uint64_t)agent.expires_s);
     }
     append_head(out, "brood_children", "gauge", "Children by state.");
@@ -196,10 +198,10 @@ static void append_counts(GString *out, struct request *request)
             out, "brood_nodes{state=\"%s\"} %zu\n", node_states[i],
             GPOINTER_TO_SIZE(g_hash_table_lookup(nodes, (gpointer)node_states[i])));
     }
-    append_value(
-        out, "brood_nodes_set_aside", "gauge",
-        "Nodes set aside: lost repeatedly, their agent hangs, or children fail only there.",
-        tally.aside);
+    append_value(out, "brood_nodes_set_aside", "gauge",
+                 "Nodes set aside because they were lost repeatedly, their agent hangs, or "
+                 "children fail only there.",
+                 tally.aside);
 }
 
 /* Without labels, because a token that may read the metrics need not be allowed to list tokens. */
@@ -213,10 +215,10 @@ static void append_tokens(GString *out, struct request *request)
     uint64_t first_expiry_ms = first != NULL ? first->expires_at : 0;
     request_read_unlock(request);
     append_value(out, "brood_tokens_expiring", "gauge",
-                 "Long-lived tokens that expire soon, and have no successor.", expiring->len);
+                 "Long-lived tokens that expire soon and have no replacement.", expiring->len);
     if (first_expiry_ms == 0) return;
     append_value(out, "brood_token_expiry_timestamp_seconds", "gauge",
-                 "When the first long-lived token without a successor expires.",
+                 "Earliest expiry time of the long-lived tokens that have no replacement.",
                  first_expiry_ms / 1000);
 }
 
@@ -244,7 +246,7 @@ static void append_servers(GString *out, struct request *request)
     size_t count = server_status_peers(request->thread->plane->status, peers, PEERS_MAX);
 
     append_head(out, "brood_server_up", "gauge",
-                "1 when a server answers the leader, which alone has these lines.");
+                "1 when a server responds to the leader (leader only).");
     for (size_t i = 0; i < count; i++) {
         g_string_append_printf(out, "brood_server_up{id=\"%" G_GUINT64_FORMAT "\"} %d\n",
                                peers[i].id, peers[i].reachable);
@@ -262,7 +264,7 @@ static void append_interventions(GString *out, const struct server_status *statu
                                                             [RAFT_GUARD_H8] = true,
                                                             [RAFT_GUARD_H9] = true};
     append_head(out, "brood_raft_guard_interventions_total", "counter",
-                "How often libraft was kept from a known fault, by hazard (docs/decisions/0002).");
+                "Times that a known libraft fault was prevented, by hazard (docs/decisions/0002).");
     for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++) {
         if (uncounted[i]) continue;
         g_string_append_printf(
@@ -275,54 +277,56 @@ static void append_certificate(GString *out, const struct server_status *status)
 {
     if (status->certificate_good_until != 0) {
         append_value(out, "brood_certificate_expiry_timestamp_seconds", "gauge",
-                     "When this server's certificate, or its authority, expires.",
+                     "Expiry time of this server's certificate or of its CA, whichever is earlier.",
                      (uint64_t)status->certificate_good_until);
     }
     append_value(out, "brood_credentials_refused", "gauge",
-                 "1 when new files with a certificate or secrets are not good, and not in force.",
+                 "1 when new certificate or secret files are invalid and were not loaded.",
                  status->credentials_error[0] != '\0');
 }
 
 static void append_raft(GString *out, const struct server_status *status)
 {
-    append_value(out, "brood_leader", "gauge", "1 when this server leads.", status->leads);
+    append_value(out, "brood_leader", "gauge", "1 when this server is the leader.", status->leads);
     append_value(out, "brood_has_leader", "gauge", "1 when a leader is known.",
                  status->leader_id != 0);
     append_value(out, "brood_moves_held", "gauge",
                  "1 when moves are held, because more than half of the nodes were lost at once.",
                  status->leads && status->moves_held_ms > 0);
     append_value(out, "brood_failed", "gauge", "1 when the disk has failed.", status->failed);
-    append_value(out, "brood_disk_free_bytes", "gauge", "Room on the data directory's disk.",
+    append_value(out, "brood_disk_free_bytes", "gauge", "Free space on the data directory's disk.",
                  status->disk.free_bytes);
     append_value(out, "brood_disk_reserve_bytes", "gauge",
-                 "With less room than this, writes are refused.", status->disk.reserve_bytes);
+                 "Free space below which writes are refused.", status->disk.reserve_bytes);
     append_value(out, "brood_disk_low", "gauge",
-                 "1 when writes are refused for want of room, 2 when nearly all changes are.",
+                 "1 when writes are refused for lack of disk space, 2 when nearly all changes are.",
                  (uint64_t)status->disk.level);
     append_certificate(out, status);
     append_value(out, "brood_raft_term", "gauge", "Raft's term.", status->term);
     append_value(out, "brood_raft_commit_index", "gauge", "Raft's commit index.",
                  status->commit_raft_index);
-    append_value(out, "brood_log_entries", "gauge", "Entries of Raft's log that are kept.",
+    append_value(out, "brood_log_entries", "gauge", "Entries retained in the Raft log.",
                  status->log_entries);
     if (status->snapshot_age_ms != UINT64_MAX) {
-        append_seconds(out, "brood_snapshot_age_seconds", "Since the newest snapshot was written.",
+        append_seconds(out, "brood_snapshot_age_seconds",
+                       "Time since the newest snapshot was written.",
                        status->snapshot_age_ms * 1000);
     }
     if (status->backups.newest_ms != 0) {
         append_value(out, "brood_snapshot_copy_timestamp_seconds", "gauge",
-                     "When the newest copy in --snapshot-dir was made; of the leader alone.",
+                     "When the newest snapshot in --snapshot-dir was saved (leader only).",
                      status->backups.newest_ms / 1000);
     }
     append_seconds(out, "brood_loop_longest_turn_seconds",
-                   "The longest turn of the server's loop in the last 10 to 20 seconds.",
+                   "The longest iteration of the server's event loop in the last 10 to 20 seconds.",
                    status->longest_turn_us);
     append_seconds(out, "brood_loop_longest_turn_processor_seconds",
-                   "The same, without the waits for disks, locks and a processor.",
+                   "The longest event loop iteration in CPU time, in the last 10 to 20 seconds.",
                    status->longest_turn_processor_us);
     append_interventions(out, status);
     if (status->last_contact_ms != UINT64_MAX) {
-        append_seconds(out, "brood_leader_last_contact_seconds", "Since the leader was last heard.",
+        append_seconds(out, "brood_leader_last_contact_seconds",
+                       "Time since the last contact with the leader.",
                        status->last_contact_ms * 1000);
     }
 }
@@ -337,7 +341,7 @@ static uint64_t sum(const struct http_server *server, size_t offset)
 
 static void append_responses(GString *out, const struct http_server *server)
 {
-    append_head(out, "brood_http_requests_total", "counter", "Requests answered.");
+    append_head(out, "brood_http_requests_total", "counter", "HTTP requests completed.");
     for (size_t row = 0; row < ROUTES_MAX; row++) {
         for (size_t class = 1; class < 6; class ++) {
             uint64_t count = sum(server, offsetof(struct metrics, responses) +
@@ -357,9 +361,9 @@ static void append_durations(GString *out, const struct http_server *server)
 {
     uint64_t below = 0;
 
-    append_head(
-        out, "brood_http_request_duration_seconds", "histogram",
-        "From the request line to the last byte of the answer, of those that did not wait.");
+    append_head(out, "brood_http_request_duration_seconds", "histogram",
+                "Time from the request line to the last byte of the response, for requests that "
+                "did not wait.");
     for (size_t i = 0; i <= METRICS_BUCKETS; i++) {
         below += sum(server, offsetof(struct metrics, durations) + i * sizeof(uint64_t));
         if (i < METRICS_BUCKETS) {
@@ -377,7 +381,7 @@ static void append_durations(GString *out, const struct http_server *server)
         "brood_http_request_duration_seconds_count %" G_GUINT64_FORMAT "\n",
         below, (double)sum(server, offsetof(struct metrics, duration_sum_us)) / 1e6, below);
     append_value(out, "brood_http_waiting", "gauge",
-                 "Requests that wait: blocking queries, operations, streams.",
+                 "Requests that are waiting: blocking queries, operations, streams.",
                  sum(server, offsetof(struct metrics, waiting)));
 }
 
@@ -459,7 +463,8 @@ static void append_deployments(GString *out, struct request *request)
     append_head(out, "brood_deployment_steps", "gauge",
                 "Steps of a deployment that has not ended.");
     g_string_append(out, steps->str);
-    append_head(out, "brood_deployment_steps_done", "gauge", "Those of them that are done.");
+    append_head(out, "brood_deployment_steps_done", "gauge",
+                "Completed steps of a deployment that has not ended.");
     g_string_append(out, done->str);
 }
 
@@ -573,12 +578,14 @@ static void append_children(GString *out, struct request *request)
     } while (metrics.written == WRITTEN_AT_ONCE);
     g_string_append_printf(
         out,
-        "# HELP brood_child_up 1 while a child that shall run is running, 0 while it is not.\n"
-        "# TYPE brood_child_up gauge\n%s"
-        "# HELP brood_child_restarts_total Starts of a child after an end that nobody asked for.\n"
-        "# TYPE brood_child_restarts_total counter\n%s"
-        "# HELP brood_job_failed 1 from a failed run until one succeeds or it is dismissed.\n"
-        "# TYPE brood_job_failed gauge\n%s",
+        "# HELP brood_child_up 1 while a child that should run is running, 0 while it is not.\n"
+        "# TYPE brood_child_up gauge\n"
+        "%s# HELP brood_child_restarts_total Restarts of a child after an exit that was not "
+        "requested.\n"
+        "# TYPE brood_child_restarts_total counter\n"
+        "%s# HELP brood_job_failed 1 from a failed run until one succeeds or it is dismissed.\n"
+        "# TYPE brood_job_failed gauge\n"
+        "%s",
         metrics.up->str, metrics.restarts->str, metrics.failed->str);
     g_string_free(metrics.failed, TRUE);
     g_string_free(metrics.up, TRUE);
@@ -606,7 +613,8 @@ void metrics_get(struct request *request)
         append_servers(out, request);
     }
     append_raft(out, status);
-    append_value(out, "brood_queue_length", "gauge", "Proposals that wait for the loop.",
+    append_value(out, "brood_queue_length", "gauge",
+                 "Proposals waiting for the server's event loop.",
                  proposals_waiting(request->thread->plane->proposals));
     append_responses(out, request->thread->server);
     append_audit(out, request->thread->server->audit);

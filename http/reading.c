@@ -20,10 +20,11 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
     bool lost = state_index_is_lost(request_read_lock(request), index);
     request_read_unlock(request);
     if (lost) {
-        response_problem(request, FAULT_CONFLICT, field,
-                         "the index %" G_GUINT64_FORMAT " is of before the cluster was recovered "
-                         "from an older copy, and what it stood for is lost: begin without it",
-                         index);
+        response_problem(
+            request, FAULT_CONFLICT, field,
+            "index %" G_GUINT64_FORMAT
+            " was lost when the cluster was recovered from an older backup; retry without an index",
+            index);
     }
     return lost;
 }
@@ -113,8 +114,9 @@ static void settle_index(struct request *request)
         return;
     }
     response_problem(request, FAULT_AHEAD, check.field,
-                     "the index %" G_GUINT64_FORMAT " is above the present one, %" G_GUINT64_FORMAT
-                     ": it is of another cluster; begin without it",
+                     "index %" G_GUINT64_FORMAT
+                     " is higher than the current index %" G_GUINT64_FORMAT
+                     ", so it belongs to another cluster; retry without an index",
                      check.index, revision);
 }
 
@@ -284,7 +286,7 @@ static bool parse(struct request *request, struct fault *fault)
     request->wait_ms -= MIN(request->wait_ms, waited_ms(request));
     if (request->stale && request->consistent) {
         return fault_set(fault, FAULT_INVALID, "/stale",
-                         "query parameters 'stale' and 'consistent' exclude each other");
+                         "query parameters 'stale' and 'consistent' cannot be used together");
     }
     return true;
 }

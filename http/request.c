@@ -104,8 +104,8 @@ static bool check_body_headers(struct request *request, struct fault *fault)
 
     if (!has_body || request->route == NULL || request->route->receive != NULL) return true;
     if (length != NULL && g_ascii_strtoull(length, NULL, 10) > request->body_max) {
-        return fault_set(fault, FAULT_TOO_LARGE, "", "the body is larger than %zu bytes",
-                         request->body_max);
+        return fault_set(fault, FAULT_TOO_LARGE, "",
+                         "the request body exceeds the limit of %zu bytes", request->body_max);
     }
     if (type != NULL && !is_type(type, "application/json") && !is_type(type, CURL_DEFAULT_TYPE)) {
         return fault_set(fault, FAULT_UNSUPPORTED, "",
@@ -125,7 +125,7 @@ static bool find_route(struct request *request, const char *method, struct fault
     switch (routes_find(request->method, &request->target, &request->route, request->arguments,
                         allow)) {
     case ROUTE_UNKNOWN:
-        return fault_set(fault, FAULT_NOT_FOUND, "", "there is no route '%s'", request->raw);
+        return fault_set(fault, FAULT_NOT_FOUND, "", "route '%s' not found", request->raw);
     case ROUTE_WRONG_METHOD:
         return fault_set(fault, FAULT_NOT_ALLOWED, "", "%s is not allowed here; use %s", method,
                          allow);
@@ -183,7 +183,7 @@ static void receive_body(struct request *request, const char *bytes, size_t size
         return;
     }
     if ((request->body == NULL ? 0 : request->body->len) + size > request->body_max) {
-        fault_set(&fault, FAULT_TOO_LARGE, "", "the body is larger than %zu bytes",
+        fault_set(&fault, FAULT_TOO_LARGE, "", "the request body exceeds the limit of %zu bytes",
                   request->body_max);
         refuse(request, &fault);
         return;
@@ -222,7 +222,8 @@ static bool admit_write(struct request *request)
     /* This server or the network may have stalled for so long that the client gave up, repeated the
      * write elsewhere, and has undone it since. */
     return response_problem(request, FAULT_UNAVAILABLE, "",
-                            "nothing was done: the client closed its side before this was read");
+                            "the request was not executed: the client closed the connection before "
+                            "the request was read");
 }
 
 void request_dispatch(struct request *request)
@@ -400,7 +401,8 @@ bool request_check_empty(struct request *request)
     if (body == NULL) return false;
     bool empty = cJSON_IsObject(body) && body->child == NULL;
     cJSON_Delete(body);
-    return empty || response_problem(request, FAULT_INVALID, "", "this takes no body");
+    return empty ||
+           response_problem(request, FAULT_INVALID, "", "this request does not accept a body");
 }
 
 const struct state *request_read_lock(struct request *request)
@@ -549,7 +551,7 @@ bool request_condition(struct request *request, Brood__Condition *storage,
     if (none_match != NULL) {
         if (strcmp(none_match, "*") != 0) {
             return response_problem(request, FAULT_INVALID, "",
-                                    "If-None-Match on a write can only be '*': create it only");
+                                    "If-None-Match on a write must be '*' (create only)");
         }
         storage->has_absent = storage->absent = true;
         *condition = storage;
@@ -698,9 +700,10 @@ void request_abort(struct request *request)
     if (request->streaming) {
         request_resume(request);
     } else if (request->suspended && request->response == NULL) {
-        response_problem(request, unknown ? FAULT_UNKNOWN_OUTCOME : FAULT_UNAVAILABLE, "",
-                         unknown ? "the server is stopping; this may or may not have happened"
-                                 : "the server is stopping");
+        response_problem(
+            request, unknown ? FAULT_UNKNOWN_OUTCOME : FAULT_UNAVAILABLE, "",
+            unknown ? "the server is stopping; the request may or may not have taken effect"
+                    : "the server is stopping");
     }
 }
 
@@ -717,7 +720,7 @@ bool request_disconnected(void *data)
     } else if ((request->call != NULL && (request->endless || request->method == HTTP_GET)) ||
                request->cancel != NULL) {
         request_stop_waiting(request);
-        response_problem(request, FAULT_UNAVAILABLE, "", "the client has gone");
+        response_problem(request, FAULT_UNAVAILABLE, "", "the client has disconnected");
     } else if (request->woken != NULL) {
         void (*woken)(struct request *, enum wake_reason) = request->woken;
         waiters_remove(request->thread->waiters, &request->waiter);

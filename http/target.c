@@ -38,15 +38,15 @@ static bool parse_path(char *path, struct target *target, struct fault *fault)
         char *slash = strchr(segment, '/');
         if (slash != NULL) *slash = '\0';
         if (target->segment_count == TARGET_SEGMENTS)
-            return fault_set(fault, FAULT_NOT_FOUND, "", "there is no such route");
+            return fault_set(fault, FAULT_NOT_FOUND, "", "route not found");
         if (!decode(segment, false) || strchr(segment, '/') != NULL) {
             return fault_set(fault, FAULT_INVALID, "",
-                             "the path has a bad percent-escape, or is not UTF-8");
+                             "the path has an invalid percent-escape or is not valid UTF-8");
         }
         target->segments[target->segment_count++] = segment;
         if (slash != NULL && slash[1] == '\0') { /* "/v1/children/" is another path */
             return fault_set(fault, FAULT_NOT_FOUND, "",
-                             "there is no such route; leave out the slash at the end");
+                             "route not found; remove the trailing slash");
         }
         segment = slash == NULL ? NULL : slash + 1;
     }
@@ -64,7 +64,7 @@ static bool parse_query(char *query, struct target *target, struct fault *fault)
             if (value != NULL) *value++ = '\0';
             if (!decode(item, true) || (value != NULL && !decode(value, true))) {
                 return fault_set(fault, FAULT_INVALID, "",
-                                 "the query has a bad percent-escape, or is not UTF-8");
+                                 "the query has an invalid percent-escape or is not valid UTF-8");
             }
             if (*item == '\0' || target_parameter(target, item) != NULL) {
                 return fault_set(fault, FAULT_INVALID, "",
@@ -73,7 +73,8 @@ static bool parse_query(char *query, struct target *target, struct fault *fault)
                                  item);
             }
             if (target->parameter_count == TARGET_PARAMETERS) {
-                return fault_set(fault, FAULT_INVALID, "", "more than %d query parameters",
+                return fault_set(fault, FAULT_INVALID, "",
+                                 "the request exceeds the limit of %d query parameters",
                                  TARGET_PARAMETERS);
             }
             target->parameters[target->parameter_count++] =
@@ -156,8 +157,8 @@ bool target_check_known(const struct target *target, const char *const *common,
         consider_all(&nearest, common);
         g_autofree char *what =
             nearest.known == NULL
-                ? g_strdup("is unknown here")
-                : g_strdup_printf("is unknown here; did you mean '%s'?", nearest.known);
+                ? g_strdup("is unknown")
+                : g_strdup_printf("is unknown; did you mean '%s'?", nearest.known);
         return parameter_fault(fault, name, what);
     }
     return true;

@@ -1,4 +1,4 @@
-// access.js — the token, and what it allows. It lives in this module alone: no cookie, no storage.
+// access.js — the token, and what it allows. Only this module holds it: no cookie, no storage.
 // A reload forgets it, together with all that it has shown.
 
 import {element, setText} from './format.js';
@@ -48,8 +48,8 @@ async function signIn() {
       return headers;
     }
     if (!headers.Authorization && response.status >= 500) throw new Error(body.detail);
-    const why =
-        headers.Authorization ? body.detail ?? 'This token may not read.' : history.state?.why;
+    const why = headers.Authorization ? body.detail ?? 'This token does not have the read right.'
+                                      : history.state?.why;
     headers.Authorization = `Bearer ${await promptForToken(why ?? '')}`;
   }
 }
@@ -59,9 +59,9 @@ function promptForToken(why) {
   const input = element('input',
       {type: 'password', id: 'token', required: '', pattern: ' *[!-~]+ *', autocomplete: 'off'});
   const form = element('form', {method: 'dialog'},
-      element('h2', {id: 'dialog-title'}, 'This cluster needs a token'),
+      element('h2', {id: 'dialog-title'}, 'This cluster requires a token'),
       element('p', {id: 'dialog-text'},
-          'It is kept until you close or reload this tab. An admin makes one with ',
+          'The token is kept until you close or reload this tab. An admin can create one with ',
           element('code', {}, 'brood token create'), '.'),
       element('label', {class: 'dialog-choice'}, element('span', {}, 'Token'), input),
       element('p', {class: 'dialog-refusal', role: 'alert'}, why),

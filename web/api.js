@@ -26,10 +26,11 @@ export async function errorOf(response) {
   const problem = await problemOf(response);
   // Every error of brood has a problem document, so this one is from a reverse proxy.
   if (!problem?.code && response.status >= 502) {
-    return new ApiError(
-        `the proxy in front of the server responded with ${response.status}`, {code: 'unreachable'});
+    return new ApiError(`the proxy in front of the server responded with ${response.status}`,
+        {code: 'unreachable'});
   }
-  const message = problem?.detail || problem?.title || `the server answered ${response.status}`;
+  const message =
+      problem?.detail || problem?.title || `the server responded with status ${response.status}`;
   return new ApiError(message, {status: response.status, code: problem?.code ?? '', problem});
 }
 
@@ -77,7 +78,7 @@ export async function request(method, path, {body, timeoutMs = 10000, headers = 
   } catch (error) {
     const late = error.name === 'TimeoutError';
     throw new ApiError(
-        late ? `no answer within ${timeoutMs / 1000} s` : 'this server cannot be reached',
+        late ? `no response within ${timeoutMs / 1000} s` : 'this server cannot be reached',
         {code: late ? 'timeout' : 'unreachable'});
   }
   syncClock(response.headers.get('Date'));
@@ -86,14 +87,15 @@ export async function request(method, path, {body, timeoutMs = 10000, headers = 
   try {
     text = await response.text();
   } catch {
-    throw new ApiError('the answer broke off', {code: 'unreachable'});
+    throw new ApiError('the response was interrupted', {code: 'unreachable'});
   }
   let parsed = null;
   if (text) {
     try {
       parsed = JSON.parse(text);
     } catch {
-      throw new ApiError(`the answer to ${method} ${path} is not JSON`, {status: response.status});
+      throw new ApiError(
+          `the response to ${method} ${path} is not JSON`, {status: response.status});
     }
   }
   return {

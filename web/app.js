@@ -125,19 +125,19 @@ const confirmations = {
     title: `Stop ${name}?`,
     confirm: 'Stop',
     danger: true,
-    text: 'It gets its stop signal and is ended within its shutdown time. ' +
+    text: 'The child receives its stop signal, and is killed if it does not exit in time. ' +
         'It stays stopped until it is started again.'
   }),
   restart: (name) => ({
     title: `Restart ${name}?`,
     confirm: 'Restart',
-    text: 'It is stopped and, once nothing of it lives, started again.'
+    text: 'The child is stopped, and started again once all of its processes have exited.'
   }),
   remove: (name) => ({
     title: `Remove ${name}?`,
     confirm: 'Remove',
     danger: true,
-    text: 'It is stopped, and its name and spec are forgotten. This cannot be undone.'
+    text: 'The child is stopped, and its name and spec are deleted. This cannot be undone.'
   }),
 };
 
@@ -145,18 +145,17 @@ async function childAction(kind, name) {
   let body;
   if (kind === 'move') {
     const {node: here, binding} = store.children.get(name) ?? {};
-    const nodes = store.nodes.filter(
-        (node) => (node.name !== here || binding?.waits) && node.state === 'ready' && node.eligible !== false);
+    const nodes = store.nodes.filter((node) => (node.name !== here || binding?.waits) &&
+            node.state === 'ready' && node.eligible !== false);
     const field = element('select', {}, element('option', {value: ''}, 'the best other node'),
         ...nodes.map((node) => element('option', {}, node.name)));
     const confirmed = await confirmAction({
       title: `Move ${name}?`,
       confirm: binding ? 'Move without its data' : 'Move',
       danger: Boolean(binding),
-      text: binding
-          ? `It is bound to its data on ${binding.node}, and brood moves no data. ` +
+      text: binding ? `It is bound to its data on ${binding.node}, and brood moves no data. ` +
               'It starts with whatever the chosen node has, which may be nothing.'
-          : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
+                    : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
               'under the same name.',
       field,
       fieldLabel: 'To'
@@ -182,26 +181,26 @@ async function childAction(kind, name) {
 }
 
 const node_actions = {
-  cordon: {done: 'takes no new children'},
-  uncordon: {done: 'takes children again'},
-  undrain: {done: 'takes children again'},
+  cordon: {done: 'accepts no new children'},
+  uncordon: {done: 'accepts children again'},
+  undrain: {done: 'accepts children again'},
   drain: {
     done: 'is draining',
     question: (node) => ({
       title: `Drain ${node.name}?`,
       confirm: 'Drain',
       text: `Its ${plural(node.children ?? 0, 'child', 'children')} are stopped here and started ` +
-          'on other nodes. Running jobs are left to finish. It takes no children until it is ' +
+          'on other nodes. Running jobs are left to finish. It accepts no children until it is ' +
           'undrained.'
     })
   },
   'confirm-dead': {
-    done: 'is taken for dead',
+    done: 'is confirmed dead',
     question: (node) => ({
       title: `Is ${node.name} dead?`,
       confirm: 'It is dead',
-      text: 'Say so only when the machine is off or none of its children lives. Its children are ' +
-          'started elsewhere at once; if one of them still ran there, its name would run twice.'
+      text: 'Confirm only if the machine is off or none of its children is running. They are ' +
+          'started elsewhere at once; a child that is still running there would run twice.'
     })
   },
   forget: {
@@ -209,7 +208,7 @@ const node_actions = {
     question: (node) => ({
       title: `Forget ${node.name}?`,
       confirm: 'Forget',
-      text: 'It leaves the list of nodes. An agent of this name may register again.'
+      text: 'The node is removed from the list. An agent with this name can register again.'
     })
   },
 };
@@ -339,7 +338,7 @@ function drawHealth(problems, total) {
   const expected = [...store.children.values()].filter(isExpectedToRun);
   const running = expected.filter((child) => child.state === 'running').length;
   const facts = store.away ? [`last response at ${clockTime(store.heardAt)}`] : [
-    leader ? `server ${leader} leads` : '',
+    leader ? `leader: server ${leader}` : '',
     leader ? `${up}/${servers.length} servers up` : plural(servers.length, 'server'),
     nodesFact(store.nodes),
     `${formatNumber(running)}/${formatNumber(expected.length)} children running`
@@ -370,7 +369,7 @@ function drawConnection() {
   };
   setText(document.getElementById('live-text'), labels[state]);
   live.title = state === 'live'  ? 'Changes are shown as they happen'
-      : state === 'reconnecting' ? `Lost for ${gone}: ${why}. What is shown is as old.`
+      : state === 'reconnecting' ? `Disconnected for ${gone}: ${why}. The page is out of date.`
                                  : '';
 }
 

@@ -10,7 +10,13 @@ import {LogView} from './logs.js';
 import {describeRun, runList} from './runs.js';
 import {usageGraphs, watchUsage} from './usage.js';
 
-const tabs = {overview: 'Overview', logs: 'Log', runs: 'Runs', timeline: 'Timeline', spec: 'Spec'};
+const tabs = {
+  overview: 'Overview',
+  logs: 'Log',
+  runs: 'Runs',
+  timeline: 'Timeline',
+  spec: 'Spec'
+};
 
 function scheduleRows({spec, schedule}) {
   if (!schedule) return [];
@@ -20,7 +26,9 @@ function scheduleRows({spec, schedule}) {
     ['Last due', timeElement(schedule.last_due_at)],
     [
       'Due times',
-      ['started', 'skipped', 'missed'].map((key) => `${formatNumber(schedule[key])} ${key}`).join(', ')
+      ['started', 'skipped', 'missed']
+          .map((key) => `${formatNumber(schedule[key])} ${key}`)
+          .join(', ')
     ],
   ];
 }
@@ -94,7 +102,7 @@ export class ChildDrawer extends Drawer {
   #drawMissing() {
     if (!this.#store.loaded) return;
     this.#drawn = null;
-    this.drawHead({reason: 'There is no child of this name now. It may have been removed.'});
+    this.drawHead({reason: 'Child not found. It may have been removed.'});
     if (this.tab !== 'timeline' && this.tab !== 'logs') this.parts.panel.replaceChildren();
   }
 
@@ -113,7 +121,7 @@ export class ChildDrawer extends Drawer {
     const usage = body?.children.find((child) => child.name === this.name);
     if (!usage) {
       const why = error || body.nodes.find((node) => node.error)?.error || 'there is no sample yet';
-      this.#graphs.replaceChildren(note(`Its usage is not known: ${why}`));
+      this.#graphs.replaceChildren(note(`Usage is not available: ${why}`));
       return;
     }
     const {cpu_millis, memory_bytes} = this.#drawn.spec.limits ?? {};
@@ -165,7 +173,7 @@ export class ChildDrawer extends Drawer {
       child.handoff || child.handoff_reason
           ? ['Hand-off', [child.handoff, child.handoff_reason].filter(Boolean).join(': ')]
           : null,
-      child.status_text ? ['Says', child.status_text] : null,
+      child.status_text ? ['Status text', child.status_text] : null,
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       [
         'Supervisor',
@@ -176,8 +184,10 @@ export class ChildDrawer extends Drawer {
       ['Command', element('code', {class: 'command'}, commandText(spec.command))],
       ...(spec.artifacts ?? [])
           .map((artifact) => ['Artifact',
-                   element('code', {class: 'command'}, artifact.url ??
-                       (artifact.blob ? `blob ${artifact.blob}` : `${artifact.to} (inline text)`))]),
+                   element('code', {class: 'command'},
+                       artifact.url ??
+                           (artifact.blob ? `blob ${artifact.blob}`
+                                          : `${artifact.to} (inline text)`))]),
       ...daemonRows(spec),
       portsOf.length ? ['Ports', portsOf.join(', ')] : null,
       spec.channel ? ['Channel', `yes: brood call ${spec.name} '…'`] : null,
@@ -213,7 +223,7 @@ export class ChildDrawer extends Drawer {
   async #loadRuns(child) {
     const content = await request('GET', `${childPath(this.name)}/runs`)
                         .then(({body}) => body.items.length ? runList(this.name, body.items)
-                                                            : note('It has no runs.'),
+                                                            : note('This child has no runs.'),
                             (error) => note(error.message));
     if (this.#drawn === child && this.tab === 'runs') this.parts.panel.replaceChildren(content);
   }
@@ -221,15 +231,14 @@ export class ChildDrawer extends Drawer {
   async #loadTimeline() {
     const {name} = this;
     const list = element('ol', {class: 'events'});
-    this.parts.panel.replaceChildren(note('Reading…'));
+    this.parts.panel.replaceChildren(note('Loading…'));
     try {
       const {body} = await request('GET', `${childPath(name)}/events?limit=1000`);
       if (this.name !== name || this.tab !== 'timeline') return;
       const events = [...(body.items ?? body)].reverse();
       list.append(...events.map((event) => eventItem(event, {named: false})));
-      this.parts.panel.replaceChildren(events.length
-              ? list
-              : note('Nothing is remembered of it.'));
+      this.parts.panel.replaceChildren(
+          events.length ? list : note('No events of this child are retained.'));
     } catch (error) {
       if (this.name === name && this.tab === 'timeline') {
         this.parts.panel.replaceChildren(note(error.message));
@@ -287,13 +296,14 @@ function describeSettings(settings) {
 
 function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
-  const labels = {permanent: 'always', transient: 'unless it ends well'};
+  const labels = {permanent: 'always', transient: 'unless it exits successfully'};
   const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
   if (spec.restart === 'temporary') {
     if (!spec.retries) return `${spec.restart} (one attempt for each run)`;
     return `${spec.restart} (up to ${spec.retries + 1} attempts for each run)`;
   }
-  const parts = [restarts, `after ${max} times in ${formatDuration(within)} on another node`];
+  const parts =
+      [restarts, `moved to another node after ${max} restarts in ${formatDuration(within)}`];
   if (spec.backoff?.min_ms) parts.push(`waits at least ${formatDuration(spec.backoff.min_ms)}`);
   if (Number.isInteger(spec.retries)) parts.push(`at most ${spec.retries} retries in a row`);
   return parts.join('; ');
@@ -308,7 +318,7 @@ function describeLimits(limits, inForce) {
     pids: limits.pids && `${formatNumber(limits.pids)} processes`,
     nofile: limits.nofile && `${formatNumber(limits.nofile)} open files`,
   };
-  const labels = {none: ' (not in force on this node)'};
+  const labels = {none: ' (not enforced on this node)'};
   return Object.entries(parts)
              .filter(([, text]) => text)
              .map(([name, text]) => text + (by[name] ? labels[by[name]] ?? ` (${by[name]})` : ''))

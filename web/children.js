@@ -235,7 +235,7 @@ export class ChildrenTable {
     if (empty.dataset.kind === kind) return;
     empty.dataset.kind = kind;
     if (kind === 'loading') {
-      empty.replaceChildren(element('p', {}, 'Reading the children…'));
+      empty.replaceChildren(element('p', {}, 'Loading children…'));
     } else if (kind === 'none') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No children yet'),
           element('p', {},
@@ -244,7 +244,7 @@ export class ChildrenTable {
               `'while :; do date; sleep 5; done'`));
     } else if (kind === 'unmatched') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No child matches'),
-          element('p', {}, 'Nothing fits the search and the filters.'),
+          element('p', {}, 'Change the search text or the filters.'),
           element('button',
               {type: 'button', class: 'button', onclick: () => this.changeFilters(no_filters)},
               'Clear search and filters'));

@@ -126,9 +126,9 @@ export class ClusterView {
     setText(part(item, 'lease-text'), leaseText(node, this.#store));
     setText(part(item, 'detail'), [
       plural(node.children ?? 0, 'child', 'children'), node.address,
-      node.memory_bytes
-          ? `${formatBytes(node.memory_committed_bytes)} of ${formatBytes(node.memory_bytes)} committed`
-          : '',
+      node.memory_bytes ? `${formatBytes(node.memory_committed_bytes)} of ${
+                              formatBytes(node.memory_bytes)} committed`
+                        : '',
       this.#store.cluster?.witnesses?.includes(node.name) ? 'witness' : '',
       node.containment === 'weak' ? 'weak containment' : '',
       node.set_aside                            ? 'set aside'
@@ -148,6 +148,6 @@ export class ClusterView {
 export function leaseText(node, store) {
   const left = store.away ? null : node.lease_remaining_ms;
   if (left > 0) return `lease ${(left / 1000).toFixed(1)}\u00a0s`;
-  if (left === 0 || node.state === 'lost' || node.state === 'left') return 'lease ended';
+  if (left === 0 || node.state === 'lost' || node.state === 'left') return 'lease expired';
   return 'lease unknown'; // only a leader counts leases
 }

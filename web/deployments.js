@@ -17,7 +17,7 @@ const actions = {
   pause: {label: 'Pause', done: 'is paused', fits: (one) => one.state === 'running'},
   resume: {
     label: 'Resume',
-    done: 'goes on',
+    done: 'is resumed',
     fits: (one) => one.state === 'paused' && !one.awaits_promotion
   },
   promote: {label: 'Promote', done: 'is promoted', fits: (one) => one.awaits_promotion},
@@ -25,7 +25,7 @@ const actions = {
     label: 'Abort…',
     done: 'is aborted',
     fits: isActive,
-    warning: 'It ends where it is. Each child keeps the spec that it has now, old or new.'
+    warning: 'The deployment stops. Each child keeps its current spec, old or new.'
   },
   rollback: {
     label: 'Roll back…',
@@ -33,7 +33,7 @@ const actions = {
     fits: (one) => one.kind !== 'restart' && one.state !== 'rolled_back' && !one.rolling_back &&
         !one.superseded_by,
     warning: 'Its children return to the specs that they had before, and those that it has ' +
-        'created are removed. What its jobs have done stays done.'
+        'created are removed. The effects of its jobs are not undone.'
   },
 };
 

@@ -119,7 +119,7 @@ export function tickTimes(root = document) {
   }
 }
 
-// The visual class of each state: good, busy (on its way), quiet (as asked), warn, bad.
+// The visual class of each state: good, busy (on its way), quiet (as requested), warn, bad.
 const levels = {
   running: 'good',
   starting: 'busy',

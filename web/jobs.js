@@ -28,7 +28,7 @@ export function drawJobs(store, hidden) {
 export const tickJobs = () => tickTimes(document.getElementById('jobs'));
 
 const cellsOf = (job) => [childLink(job.name, 'runs'),
-    job.schedule ? describeSchedule(job) : 'on request', lastRun(job), nextDue(job)];
+    job.schedule ? describeSchedule(job) : 'on demand', lastRun(job), nextDue(job)];
 
 function lastRun({run}) {
   if (!run) return 'none yet';

@@ -4,7 +4,7 @@ import {childPath, errorOf, read, send} from './api.js';
 import {absoluteTime, clockTime, element, formatNumber, setText} from './format.js';
 
 const lines_max = 5000;
-const line_max = 65536; // what never ends is cut here
+const line_max = 65536; // longer lines are split
 const tail = 1000;
 const retry_ms = 2000;
 // Colours and cursor movements of terminals mean nothing here.
@@ -108,7 +108,7 @@ export class LogView {
     if (this.#query !== query) this.#clear();
     this.#query = query;
     this.#following = false;
-    setText(this.#status, 'Reading…');
+    setText(this.#status, 'Loading…');
     try {
       const response = await send(`${childPath(this.#name)}/logs?${query}`,
           {headers: {Accept: 'text/plain', 'X-Brood-Keep-Alive': '1'}, signal: abort.signal});
@@ -122,7 +122,7 @@ export class LogView {
       for (let part; !(part = await reader.read()).done && !abort.signal.aborted;)
         this.#append(part.value);
       if (epoch || abort.signal.aborted) return;
-      setText(this.#status, 'Ended; reading again…');
+      setText(this.#status, 'Stream ended; reconnecting…');
     } catch (error) {
       if (abort.signal.aborted) return;
       this.#output.removeAttribute('data-read');

@@ -54,7 +54,7 @@ export class NodeDrawer extends Drawer {
     const node = this.#node;
     this.parts.panel.hidden = !node && this.tab === 'overview';
     if (!node) {
-      this.drawHead({reason: 'There is no node of this name now. It may have been forgotten.'});
+      this.drawHead({reason: 'Node not found. It may have been forgotten.'});
       return;
     }
     this.drawHead(node, buttonsOf(node), (action) => this.#perform(action, this.#node));
@@ -74,7 +74,7 @@ export class NodeDrawer extends Drawer {
     const usage = body?.nodes.find((node) => node.name === this.name);
     const graphs = usage && !usage.error
         ? usageGraphs(usage, usage.cpu_capacity_millis, usage.memory_capacity_bytes)
-        : [note(`Its usage is not known: ${error || usage?.error || 'it has no agent'}`)];
+        : [note(`Usage is not available: ${error || usage?.error || 'it has no agent'}`)];
     this.#overview.graphs.replaceChildren(...graphs);
     this.#usage = new Map(body?.children.map((child) => [child.name, child]));
     this.#drawChildren();
@@ -121,11 +121,12 @@ export class NodeDrawer extends Drawer {
         cpu === null ? '–' : formatCores(cpu), memory === null ? '–' : formatBytes(memory)];
     const box = this.#overview.children;
     if (box.contains(document.activeElement)) return; // a redraw would take the focus away
-    redraw(box, [shown, all.length], () => all.length === 0 ? [note('It has no children.')] : [
-      tableElement(['Child', 'State', 'CPU', 'Memory'], shown.map(cells)),
-      element('a', {href: `#/children?node=${encodeURIComponent(this.name)}`},
-          `Show ${plural(all.length, 'child', 'children')} in the table`)
-    ]);
+    redraw(
+        box, [shown, all.length], () => all.length === 0 ? [note('This node has no children.')] : [
+          tableElement(['Child', 'State', 'CPU', 'Memory'], shown.map(cells)),
+          element('a', {href: `#/children?node=${encodeURIComponent(this.name)}`},
+              `Show ${plural(all.length, 'child', 'children')} in the table`)
+        ]);
   }
 
   async #loadTimeline() {

@@ -10,7 +10,7 @@ const titles = {
   // of alarms and warnings; others are made from their code
   maintenance: 'Maintenance is on',
   long_lease: 'A failover waits for an earlier lease',
-  loopback_nodes: 'Nodes on loopback',
+  loopback_nodes: 'Nodes advertise a loopback address',
   two_servers: 'Only two servers',
   tokens_expiring: 'Tokens expire soon',
   tokens_unconfirmed: 'Tokens from before the recovery are valid',
@@ -22,7 +22,7 @@ const child_titles = {
   failed: 'has failed',
   lost: 'was on a lost node',
   unknown: 'is on a silent node',
-  pending: 'waits for a place',
+  pending: 'is waiting for a node',
   stopping: 'does not stop',
   backoff: 'keeps crashing',
   running: 'keeps crashing',
@@ -60,7 +60,7 @@ function awayProblem({connection, cluster, heardAt}) {
   const servers = cluster?.servers ?? [];
   const text = [
     sentence(connection.why), 'The state of the cluster is unknown, and children may be down.',
-    cluster && `What is shown is from ${clockTime(heardAt)}.`,
+    cluster && `The page shows the state as of ${clockTime(heardAt)}.`,
     servers.length === 1 && 'The cluster has no other server.',
     servers.length > 1 &&
         `Try another of its servers: ${servers.map((server) => server.http).join(', ')}.`
@@ -104,7 +104,7 @@ function noLeaderProblem({cluster, leaderlessSince}, now) {
     title: `No leader${lasts > 0 ? ` for ${formatDuration(lasts)}` : ''}`,
     reason: `${Math.floor(voters / 2) + 1} of ${plural(voters, 'server')} must reach each other ` +
         'to elect one. Children keep running on nodes that reach enough witnesses; nothing can ' +
-        'be changed or moved meanwhile. What is shown may be old.',
+        'be changed or moved meanwhile. The page may be out of date.',
     action: {kind: 'retry', label: 'Try again now'}
   };
 }
@@ -176,7 +176,7 @@ function childProblem({subject: name}, {children, nodes}) {
 function dataProblem({subject: name}, {children, nodes}) {
   const home = nodes.find((node) => node.name === children.get(name)?.binding?.node);
   return {
-    title: `${name} waits for its data${home ? ` on ${home.name}` : ''}`,
+    title: `${name} is waiting for its data${home ? ` on ${home.name}` : ''}`,
     action: isDrained(home) ? undrain(home)
                             : {kind: 'open', href: childAddress(name), label: 'Open'}
   };
@@ -188,7 +188,7 @@ function mixedProblem({subject: name}, {services}) {
   if (outdated > 0) action = {kind: 'rollback', label: 'Roll back…'};
   else if (per_node) action = {kind: 'rollback', revision, label: 'Finish the rollout…'};
   return {
-    title: `Service ${name} is mixed`,
+    title: `Service ${name} has outdated or surplus replicas`,
     action: revision &&
         {
           ...action, service: name

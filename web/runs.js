@@ -28,7 +28,7 @@ function runItem(name, run) {
 }
 
 function output(name, epoch) {
-  const text = element('pre', {class: 'json', tabindex: '0'}, 'Reading…');
+  const text = element('pre', {class: 'json', tabindex: '0'}, 'Loading…');
   const read = async (event) => {
     if (!event.target.open) return;
     try {

@@ -283,7 +283,7 @@ export class Store extends EventTarget {
 
   #streamLost(status) {
     if (status === 410 && this.#index < this.#loadedIndex) {
-      this.#index = this.#loadedIndex; // the history is gone; what comes now is not
+      this.#index = this.#loadedIndex; // older events are gone; resume from the last load
       this.#openStream();
     } else if ((status === 410 || status === 409) && !this.#gone) { // 409: recovered from a copy
       this.#gone = true; // reload once; if that does not help, back off

@@ -72,7 +72,7 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
     if (!message_check(&registration->base, fault)) return false;
     if (registration->id == NULL || registration->boot_id == NULL) {
         return fault_set(fault, FAULT_INVALID, registration->id == NULL ? "/id" : "/boot_id",
-                         "an agent must say its id and its boot_id");
+                         "'id' and 'boot_id' are required");
     }
     /* Servers put it into URLs, and must not be sent to a path of the agent's choice. */
     const char *http = registration->http != NULL ? registration->http : "",
@@ -81,7 +81,7 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
                           address_read_port(port + 1) == 0))
         return fault_set(fault, FAULT_INVALID, "/http", "'http' must be host:port");
     if (registration->n_former > LIMIT_AGENT_STARTS) {
-        return fault_set(fault, FAULT_INVALID, "/former", "'former' has at most %d starts",
+        return fault_set(fault, FAULT_INVALID, "/former", "'former' must not exceed %d starts",
                          LIMIT_AGENT_STARTS);
     }
     if (registration->http_key != NULL && strlen(registration->http_key) != KEY_DIGEST_SIZE)
@@ -138,7 +138,7 @@ void agents_lease(struct request *request)
         agent_certificates_note(server->agent_certificates, request->arguments[0],
                                 &request->certificate, body->credentials_error);
     if (!body->has_session)
-        response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
+        response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     else request_renew(request, request->arguments[0], body, lease_done);
 }
 
@@ -198,7 +198,7 @@ static void respond_assignments(struct request *request, enum wake_reason reason
         respond_with_secrets(request, response);
         message_free(response);
     } else {
-        response_problem(request, FAULT_NOT_FOUND, "", "this server knows no node '%s'",
+        response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found on this server",
                          request->arguments[0]);
     }
     agent_assignments_clear(&collected);
@@ -273,10 +273,10 @@ void agents_report(struct request *request)
     report.report = request_decode_tolerant(request, &brood__agent_report__descriptor);
     if (report.report == NULL) return;
     if (report.report->n_children > LIMIT_REPORT_CHILDREN) {
-        response_problem(request, FAULT_INVALID, "/children", "a report has at most %d statuses",
-                         LIMIT_REPORT_CHILDREN);
+        response_problem(request, FAULT_INVALID, "/children",
+                         "a report must not exceed %d statuses", LIMIT_REPORT_CHILDREN);
     } else if (!report.report->has_session) {
-        response_problem(request, FAULT_INVALID, "/session", "'session' is missing");
+        response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     } else {
         report.node = (char *)request->arguments[0];
         request_write(request, COMMAND(REPORT, .report = &report), report_done);

@@ -32,38 +32,44 @@ struct alarms {
 static const struct {
     const char *code, *advice;
 } advices[] = {
-    {"nodes_lost", "brood status"},
-    {"data_unavailable", "brood status"},
-    {"server_unreachable",
-     "start it again as it was; if it is lost for good: brood cluster replace OLD NEW"},
-    {"server_failed", "look at its disk; once that works, the server restarts"},
-    {"disk_low", "make room on the disk of its data directory"},
-    {"certificate_expires", "put a new certificate in its place: the server reads it by itself"},
-    {"agent_certificate_expires", "brood tls cert --agent NODE, and put the files in their place"},
+    {"nodes_lost", "run 'brood status' for details"},
+    {"data_unavailable", "run 'brood status' for details"},
+    {"server_unreachable", "restart the server with the same options; if it is permanently lost, "
+                           "run 'brood cluster replace OLD NEW'"},
+    {"server_failed", "check the server's disk; the server restarts when the disk works again"},
+    {"disk_low", "free space on the disk that holds the server's data directory"},
+    {"certificate_expires", "replace the certificate file; the server reloads it automatically"},
+    {"agent_certificate_expires",
+     "run 'brood tls cert --agent NODE' and install the new files on the node"},
     {"agent_credentials_refused",
-     "correct the files that are named: the agent reads them by itself"},
-    {"insecure", "give the cluster certificates: brood tls --help"},
-    {"credentials_refused", "correct the files that are named: the server reads them by itself"},
-    {"secrets_key_missing",
-     "restart it with that key in --secrets-key-file; if no secret needs the key any more: "
-     "brood secret reseal"},
+     "correct the files named in the error; the agent reloads them automatically"},
+    {"insecure", "configure TLS certificates; see 'brood tls --help'"},
+    {"credentials_refused",
+     "correct the files named in the error; the server reloads them automatically"},
+    {"secrets_key_missing", "restart the server with that key in --secrets-key-file; if no secret "
+                            "needs the key any more, run 'brood secret reseal'"},
     {"secrets_keys_differ", "give all servers the same --secrets-key-file, and restart them"},
-    {"blobs_missing", "make room on its disk, or push the files again: brood blobs --missing"},
-    {"snapshot_failed", "look at the folder of --snapshot-dir, and at its disk"},
-    {"no_leader", "start the other servers: most of them must reach each other"},
-    {"leader_silent", "look at the network between the servers"},
-    {"catching_up", "wait, and stop no other server meanwhile; if it lasts, look at its disk"},
+    {"blobs_missing", "free space on the server's disk, or push the files again; 'brood blobs "
+                      "--missing' lists them"},
+    {"snapshot_failed", "check the --snapshot-dir directory and its disk"},
+    {"no_leader", "start the other servers; a majority must be able to reach each other"},
+    {"leader_silent", "check the network between the servers"},
+    {"catching_up",
+     "wait, and do not stop another server; if this persists, check the server's disk"},
     {"moves_held",
-     "bring the nodes back; those that are dead for good: brood nodes confirm-dead NODE"},
-    {"lease_unconfirmed", "bring the nodes back, or check that they are off before you confirm"},
-    {"era_unsettled", "bring the nodes back, or check that they are off before you confirm"},
-    {"nodes_set_aside", "brood nodes; then the log of that node's agent"},
+     "bring the nodes back; if a node is permanently down, run 'brood nodes confirm-dead NODE'"},
+    {"lease_unconfirmed",
+     "bring the nodes back, or verify that they are powered off before you confirm them dead"},
+    {"era_unsettled",
+     "bring the nodes back, or verify that they are powered off before you confirm them dead"},
+    {"nodes_set_aside", "run 'brood nodes', then check the log of that node's agent"},
     {"foreign_agents",
-     "if this cluster is new by mistake, mount the servers' data directories and restart them; "
-     "otherwise see 'brood agent status' on that node"},
-    {"agent_waits", "look at that node's disk, and at its agent's log"},
-    {"schedule_error", "install tzdata on every server; 'brood show JOB' has the error"},
-    {"schedules_ahead", "correct the servers' clocks; then 'brood resume JOB' for each such job"},
+     "if this cluster was created by mistake, mount the servers' data directories and restart "
+     "them; otherwise run 'brood agent status' on that node"},
+    {"agent_waits", "check that node's disk and its agent's log"},
+    {"schedule_error", "install tzdata on every server; run 'brood show JOB' to see the error"},
+    {"schedules_ahead",
+     "correct the servers' clocks; then run 'brood resume JOB' for each affected job"},
 };
 
 const char *alarm_advice(const char *code)
@@ -105,30 +111,31 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
         raise_alarm(alarms, "certificate_expires", "%s", text);
     if (status->credentials_error[0] != '\0') {
         raise_alarm(alarms, "credentials_refused",
-                    "server %" G_GUINT64_FORMAT " keeps to its former certificate and secrets, "
-                    "since the new files are not good: %s",
+                    "server %" G_GUINT64_FORMAT " still uses its previous certificate and secrets, "
+                    "because the new files are invalid: %s",
                     status->id, status->credentials_error);
     }
     if (alarms->thread->server->options.insecure) {
         raise_alarm(alarms, "insecure",
                     "server %" G_GUINT64_FORMAT
-                    " runs with --insecure: whoever reaches its API controls the cluster",
+                    " runs with --insecure: anyone who can reach its API controls the cluster",
                     status->id);
     }
     if (status->backups.error[0] != '\0') {
-        raise_alarm(alarms, "snapshot_failed", "no copy of the state could be kept: %s",
+        raise_alarm(alarms, "snapshot_failed", "cannot save a snapshot to --snapshot-dir: %s",
                     status->backups.error);
     }
     unsigned missing = blob_upkeep_missing(alarms->thread->server->blob_upkeep);
     if (missing > 0) {
         raise_alarm(
             alarms, "blobs_missing",
-            "this server lacks the files of %u blobs, and cannot copy them; its log says why",
+            "this server is missing %u blobs and cannot copy them; see its log for the cause",
             missing);
     }
     if (status->leader_id == 0) raise_alarm(alarms, "no_leader", "no leader is known");
     if (!status->leads && status->last_contact_ms > CONTACT_MAX_MS) {
-        raise_alarm(alarms, "leader_silent", "this server has not heard the leader for %d seconds",
+        raise_alarm(alarms, "leader_silent",
+                    "this server has had no contact with the leader for %d seconds",
                     CONTACT_MAX_MS / 1000);
     }
     if (status->catching_up) {
@@ -148,7 +155,7 @@ static void of_other_servers(const struct alarms *alarms)
         struct alarms of_peer = *alarms;
         of_peer.server = peers[i].id;
         raise_alarm(&of_peer, "server_unreachable",
-                    "server %" G_GUINT64_FORMAT " (%s) does not answer%s%s", peers[i].id,
+                    "server %" G_GUINT64_FORMAT " (%s) does not respond%s%s", peers[i].id,
                     peers[i].role, peers[i].refusal[0] != '\0' ? ": " : "", peers[i].refusal);
     }
 }
@@ -237,8 +244,9 @@ static void of_agent_certificates(const struct alarms *alarms, const struct stat
     double days = (double)(first.expires_s - time(NULL)) / 86400;
     if (first.role == TLS_NOBODY || days > CERTIFICATE_ALARM_DAYS) return;
     raise_alarm(alarms, "agent_certificate_expires",
-                "the certificate of node %s has %.1f days left, and no other has fewer", first.name,
-                MAX(days, 0));
+                "the certificate of node %s expires in %.1f days; it is the first agent "
+                "certificate to expire",
+                first.name, MAX(days, 0));
 }
 
 static bool of_agent_credentials(const struct node_record *node, void *data)
@@ -249,8 +257,8 @@ static bool of_agent_credentials(const struct node_record *node, void *data)
     if (error == NULL || node_is_gone(node)) return true;
     of_node.node = node->name;
     raise_alarm(&of_node, "agent_credentials_refused",
-                "the agent of node %s still uses its previous certificates, and could not start "
-                "again with the files on its disk: %s",
+                "the agent of node %s still uses its previous certificates, and would fail to "
+                "restart with the files on its disk: %s",
                 node->name, error);
     return true;
 }
@@ -304,8 +312,8 @@ static void of_unsettled_era(const struct alarms *alarms, const struct state *st
     if (count == 0) return; /* they have returned, and will report within a lease */
     g_autofree char *nodes = node_names_text(names, count, count);
     raise_alarm(alarms, "era_unsettled",
-                "the recovered cluster starts nothing until more witnesses report; it waits for "
-                "%s. If a node is dead, run 'brood nodes confirm-dead %s'",
+                "the recovered cluster starts nothing until more witnesses report; waiting for %s. "
+                "If a node is dead, run 'brood nodes confirm-dead %s'",
                 nodes, count == 1 ? names[0] : "NODE");
 }
 
@@ -328,15 +336,15 @@ static void of_schedules(const struct alarms *alarms, const struct state *state)
     struct schedules_ahead ahead = {.now_ms = clock_wall_ms()};
     if (state_schedule_errors(state) > 0)
         raise_alarm(alarms, "schedule_error",
-                    "schedules whose due times the leader cannot compute: %zu",
+                    "schedules for which the leader cannot compute due times: %zu",
                     state_schedule_errors(state));
     /* No schedule is ahead unless some command was, so the scan is rarely needed. */
     if (state_at_ms(state) > ahead.now_ms + SCHEDULE_AHEAD_MS)
         state_each_scheduled(state, count_schedule_ahead, &ahead);
     if (ahead.count > 0)
         raise_alarm(alarms, "schedules_ahead",
-                    "schedules that are ahead of the leader's clock, and start no runs: %zu; if "
-                    "that clock is correct, resume each of them, as in 'brood resume %s'",
+                    "%zu schedules are ahead of the leader's clock and start no runs; if that "
+                    "clock is correct, resume each job, for example with 'brood resume %s'",
                     ahead.count, ahead.first_name);
 }
 
@@ -355,19 +363,19 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     if (status->leads) of_secrets_keys(&alarms, state);
     if (status->leads && status->moves_held_ms > 0) {
         raise_alarm(&alarms, "moves_held",
-                    "more than half of the nodes were lost at once: moves are held for another "
-                    "%" G_GUINT64_FORMAT " s",
+                    "more than half of the nodes were lost at once: children are not moved for "
+                    "another %" G_GUINT64_FORMAT " s",
                     (status->moves_held_ms + 999) / 1000);
     }
     state_each_node(state, NULL, count_bad_node, &bad);
     if (bad.lost > 0) raise_alarm(&alarms, "nodes_lost", "%u nodes are silent or lost", bad.lost);
     if (bad.aside > 0) {
-        raise_alarm(&alarms, "nodes_set_aside", "nodes that are set aside: %u; %s: %s", bad.aside,
+        raise_alarm(&alarms, "nodes_set_aside", "nodes set aside: %u (first: %s: %s)", bad.aside,
                     bad.first_aside->name, bad.first_aside->aside_reason);
     }
     if (state_awaiting_data(state) > 0) {
         raise_alarm(&alarms, "data_unavailable",
-                    "children that wait for their data: %zu; 'brood status' names them",
+                    "children waiting for their data: %zu; run 'brood status' to list them",
                     state_awaiting_data(state));
     }
     if (status->leads) of_schedules(&alarms, state);
@@ -393,9 +401,9 @@ static void of_long_leases(const struct alarms *warnings, const struct state *st
         if (at.node->state != BROOD__NODE_STATE__NODE_SILENT || end_ms < now_ms + 2 * usual_ms)
             continue;
         raise_alarm(warnings, "long_lease",
-                    "node %s is silent, and may hold a lease of earlier settings: its children "
-                    "are not moved for %" G_GUINT64_FORMAT " s. If it is dead, run 'brood nodes "
-                    "confirm-dead %s'",
+                    "node %s is silent, and may hold a longer lease from earlier settings: its "
+                    "children are not moved for %" G_GUINT64_FORMAT
+                    " s. If it is dead, run 'brood nodes confirm-dead %s'",
                     at.node->name, (end_ms - now_ms) / 1000, at.node->name);
         return;
     }
@@ -424,16 +432,16 @@ static void of_tokens(const struct alarms *warnings, const struct state *state,
         char at[25];
         json_format_time(first->expires_at, at);
         raise_alarm(warnings, "tokens_expiring",
-                    "tokens that expire soon, the first at %.19sZ: %s. Create a successor with the "
+                    "tokens that expire soon, the first at %.19sZ: %s. Create a new token with the "
                     "same name, or revoke a token that is no longer needed",
                     at, names);
     }
     if (unconfirmed->len > 0) {
         g_autofree char *names = tokens_describe(unconfirmed, viewer);
         raise_alarm(warnings, "tokens_unconfirmed",
-                    "tokens from before the recovery, which are valid even if they were revoked "
-                    "after the copy was made: %s. Review 'brood token', repeat the revocations of "
-                    "tokens and nodes, and run 'brood token confirm'",
+                    "these tokens predate the recovery, and are valid even if they were revoked "
+                    "after the backup was taken: %s. Review 'brood token', repeat the revocations "
+                    "of tokens and nodes, and run 'brood token confirm'",
                     names);
     }
 }
@@ -491,7 +499,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
     }
     if (state_server_count(state) == 2) {
         raise_alarm(&warnings, "two_servers",
-                    "two servers are less reliable than one: the loss of either ends the quorum. "
+                    "two servers are less reliable than one: if either fails, the quorum is lost. "
                     "Add a third server");
     }
     if (tolerance != NULL && tolerance->n_at_risk > 0) {

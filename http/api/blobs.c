@@ -49,9 +49,7 @@ void blobs_respond(struct request *request, unsigned status)
     request->etag = blob != NULL ? blob->modify_index : 0;
     request_read_unlock(request);
     if (text != NULL) response_json(request, status, text, size);
-    else
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no blob %s",
-                         request->arguments[0]);
+    else response_problem(request, FAULT_NOT_FOUND, "", "blob %s not found", request->arguments[0]);
 }
 
 void blobs_get(struct request *request)

@@ -69,7 +69,7 @@ bool child_wait_parse(struct request *request)
             "query parameter 'wait' must be 'running', 'completed' or 'stopped'");
     if (request->method == HTTP_GET && waiting.until != CHILD_WAIT_RUNNING)
         return response_problem(request, FAULT_INVALID, "/wait",
-                                "query parameter 'wait' can only be 'running' here");
+                                "query parameter 'wait' must be 'running' for this request");
     request_set_data(request, g_memdup2(&waiting, sizeof waiting), g_free);
     return true;
 }
@@ -160,8 +160,8 @@ static void respond_not_reached(struct request *request, const struct waiting *w
 
     if (!never && judge(waiting, child) == VERDICT_REACHED) { /* but see judge_stability */
         g_snprintf(fault.detail, sizeof fault.detail,
-                   "'%s' is running, but had not done so for %" G_GUINT64_FORMAT
-                   " ms (stable_ms) after %" G_GUINT64_FORMAT " ms",
+                   "'%s' is running, but has not yet stayed up for %" G_GUINT64_FORMAT
+                   " ms (stable_ms); timed out after %" G_GUINT64_FORMAT " ms",
                    waiting->name, waiting->stable_ms, waiting->timeout_ms);
     } else if (run != NULL) {
         g_snprintf(fault.detail, sizeof fault.detail, "run %" G_GUINT64_FORMAT " of '%s' %s%s%s",
@@ -247,7 +247,7 @@ static enum verdict judge_stability(struct request *request, struct waiting *wai
 static void respond_changed(struct request *request, const struct waiting *waiting)
 {
     response_problem(request, FAULT_CONFLICT, "",
-                     "'%s' was changed by another request before this one had what it waited for",
+                     "'%s' was changed by another request while this request was waiting for it",
                      waiting->name);
 }
 

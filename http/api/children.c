@@ -131,7 +131,7 @@ bool children_parse_state(struct request *request, int *state)
     if (name == NULL || *state >= 0) return true;
     return response_problem(
         request, FAULT_INVALID, "/state",
-        "query parameter 'state' must be a child's state, such as 'running', not '%s'", name);
+        "query parameter 'state' must be a child state such as 'running', not '%s'", name);
 }
 
 bool children_interest(struct request *request, struct waiter_interest *interest)
@@ -155,7 +155,7 @@ bool children_check_supervisor(struct request *request)
     bool known = state_supervisor(request_read_lock(request), supervisor) != NULL;
     request_read_unlock(request);
     return known || response_problem(request, FAULT_NOT_FOUND, "/supervisor",
-                                     "there is no supervisor '%s'", supervisor);
+                                     "supervisor '%s' not found", supervisor);
 }
 
 void children_list(struct request *request)
@@ -198,7 +198,7 @@ static void respond_written(struct request *request, unsigned status,
     if (child_wait_is_requested(request)) {
         child_wait_start(request, result->child, status, respond_current);
     } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no child '%s' any more",
+        response_problem(request, FAULT_NOT_FOUND, "", "child '%s' no longer exists",
                          request->arguments[0]);
     } else {
         struct child_view view = child_view_acquire(request_read_lock(request), result->child);
@@ -229,7 +229,7 @@ static bool check_supervisor(const Brood__ChildSpec *spec, const char *superviso
         return true;
     }
     return fault_set(fault, FAULT_INVALID, "/supervisor",
-                     "the supervisor in the body is not '%s', as in the path", supervisor);
+                     "the supervisor in the body must match '%s' in the path", supervisor);
 }
 
 bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, struct fault *fault)
@@ -255,7 +255,7 @@ static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
     if (name != NULL && spec->name == NULL) spec->name = g_strdup(name);
     if (name != NULL && strcmp(spec->name, name) != 0) {
         fault_set(&fault, FAULT_INVALID, "/name",
-                  "the name in the body is not '%s', as in the path", name);
+                  "the name in the body must match '%s' in the path", name);
     } else if (spec_check(spec, "", &fault) && children_check_time_zone(spec, "", &fault) &&
                check_supervisor(spec, supervisor, &fault)) {
         /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap.
@@ -298,8 +298,8 @@ static void create_done(struct request *request, struct apply_result *result)
     if (request->dry_run) {
         put_done(request, result);
     } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
-        response_problem(request, FAULT_NOT_FOUND, "", "the child '%s' was started, and has gone",
-                         request->arguments[0]);
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "child '%s' was started, but no longer exists", request->arguments[0]);
     } else {
         respond_written(request, MHD_HTTP_CREATED, result);
     }
@@ -413,10 +413,10 @@ char *children_read_signal(struct request *request)
         request_decode(request, &brood__signal_request__descriptor);
     if (body == NULL) return NULL;
     if (body->signal == NULL) {
-        response_problem(request, FAULT_INVALID, "/signal", "'signal' is missing");
+        response_problem(request, FAULT_INVALID, "/signal", "'signal' is required");
     } else if (signal_from_name(body->signal) == 0) {
         response_problem(request, FAULT_INVALID, "/signal",
-                         "there is no signal '%s'; give its name, such as SIGHUP", body->signal);
+                         "unknown signal '%s'; use a name such as SIGHUP", body->signal);
     } else {
         return g_steal_pointer(&body->signal);
     }

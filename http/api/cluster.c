@@ -118,7 +118,7 @@ void cluster_patch(struct request *request)
     if (patch == NULL) return;
     if (patch->format > STATE_FORMAT) { /* whatever the servers are said to run */
         response_problem(request, FAULT_CONFLICT, "/format",
-                         "this server leads, and understands format %d at most", STATE_FORMAT);
+                         "the leader supports only formats up to %d", STATE_FORMAT);
         return;
     }
     message_borrow_fields(&put.base, &patch->base);
@@ -131,7 +131,8 @@ void cluster_self(struct request *request)
     char *text = options->self_json == NULL ? NULL : options->self_json(options->self_data);
 
     if (text == NULL) {
-        response_problem(request, FAULT_UNAVAILABLE, "", "this server has nothing to say yet");
+        response_problem(request, FAULT_UNAVAILABLE, "",
+                         "this server's status is not available yet");
         return;
     }
     response_json(request, MHD_HTTP_OK, text, strlen(text));
@@ -180,14 +181,14 @@ static bool check_server(struct request *request, const Brood__ServerRequest *bo
     struct fault fault = {.code = FAULT_NONE};
 
     if (!body->has_id || body->id < 1 || body->id > G_MAXINT32) {
-        fault_set(&fault, FAULT_INVALID, "/id", "'id' must lie between 1 and %d", G_MAXINT32);
+        fault_set(&fault, FAULT_INVALID, "/id", "'id' must be between 1 and %d", G_MAXINT32);
     } else if (body->raft == NULL || !address_is_reachable(body->raft)) {
         fault_set(&fault, FAULT_INVALID, "/raft",
                   "'raft' must be host:port, such as 10.0.0.1:4701");
     } else if (body->http == NULL || !address_is_reachable(body->http)) {
         fault_set(&fault, FAULT_INVALID, "/http", "'http' must be host:port");
     } else if (strcmp(body->raft, body->http) == 0) {
-        fault_set(&fault, FAULT_INVALID, "/raft", "'raft' is the same as 'http'");
+        fault_set(&fault, FAULT_INVALID, "/raft", "'raft' and 'http' must be different addresses");
     } else if (body->token != NULL && (*body->token == '\0' || strlen(body->token) > 64)) {
         fault_set(&fault, FAULT_INVALID, "/token", "'token' must be 1 to 64 bytes");
     } else {
@@ -236,7 +237,7 @@ static bool read_server_id(struct request *request)
                                    NULL)) {
         return true;
     }
-    return response_problem(request, FAULT_NOT_FOUND, "", "there is no server '%s'",
+    return response_problem(request, FAULT_NOT_FOUND, "", "server '%s' not found",
                             request->arguments[0]);
 }
 
@@ -264,7 +265,8 @@ void cluster_put_release(struct request *request)
     if (put.release == NULL) return;
     if (!is_version(put.release->version)) {
         response_problem(request, FAULT_INVALID, "/version",
-                         "'version' is a release such as 0.1.0, of at most %d bytes", VERSION_MAX);
+                         "'version' must be a release number such as 0.1.0, of at most %d bytes",
+                         VERSION_MAX);
     } else {
         request_write(request, COMMAND(PUT_SERVER_RELEASE, .put_server_release = &put),
                       release_done);
@@ -311,12 +313,12 @@ void cluster_transfer(struct request *request)
 
     if (!request_check_empty(request)) return;
     if (options->transfer == NULL) {
-        response_problem(request, FAULT_CONFLICT, "", "this server cannot hand leadership over");
+        response_problem(request, FAULT_CONFLICT, "", "this server cannot transfer leadership");
         return;
     }
     if (!has_other_voter(request->thread)) {
         response_problem(request, FAULT_CONFLICT, "",
-                         "nobody can take over: no other server that votes can be reached");
+                         "cannot transfer leadership: no other voting server is reachable");
         return;
     }
     if (!request->dry_run) options->transfer(options->transfer_data);

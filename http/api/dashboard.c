@@ -30,7 +30,7 @@ void dashboard_file(struct request *request)
     const struct web_file *file = web_file_find(name);
 
     if (file != NULL) respond_file(request, file);
-    else response_problem(request, FAULT_NOT_FOUND, "", "there is no route '/%s'", name);
+    else response_problem(request, FAULT_NOT_FOUND, "", "route '/%s' not found", name);
 }
 
 void dashboard_openapi(struct request *request)

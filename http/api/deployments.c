@@ -127,7 +127,7 @@ static struct waiter_interest interest_in(const char *id)
 
 static bool respond_not_found(struct request *request, const char *id)
 {
-    return response_problem(request, FAULT_NOT_FOUND, "", "there is no deployment '%s'", id);
+    return response_problem(request, FAULT_NOT_FOUND, "", "deployment '%s' not found", id);
 }
 
 static void check_deployment(struct request *request, enum wake_reason reason)
@@ -236,7 +236,7 @@ static bool check_state_filter(struct request *request)
     for (int state = 0; state_text(state) != NULL; state++)
         if (passes(request, "state", state_text(state))) return true;
     return response_problem(request, FAULT_INVALID, "/state",
-                            "query parameter 'state' takes running, paused, succeeded, failed, "
+                            "query parameter 'state' must be running, paused, succeeded, failed, "
                             "rolled_back or aborted");
 }
 

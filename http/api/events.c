@@ -160,7 +160,7 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
             i++;
         if (i == G_N_ELEMENTS(names)) {
             return fault_set(fault, FAULT_INVALID, "/topic",
-                             "query parameter 'topic' takes child, service, node, cluster, "
+                             "query parameter 'topic' accepts child, service, node, cluster, "
                              "supervisor, deployment, name, token and blob, not '%s'",
                              *word);
         }
@@ -225,8 +225,11 @@ static void open_stream(struct request *request)
     const struct events *ring = state_events(request_read_lock(request));
     uint64_t oldest = events_oldest_index(ring);
     if (has_after && !events_reach_back_to(ring, after)) {
-        fault_set(&fault, FAULT_GONE, "/after",
-                  "events are kept from after index %" G_GUINT64_FORMAT " on", oldest);
+        fault_set(
+            &fault, FAULT_GONE, "/after",
+            "the requested events are no longer kept; only events after index %" G_GUINT64_FORMAT
+            " are available",
+            oldest);
     }
     request_read_unlock(request);
     if (fault.code != FAULT_NONE) {

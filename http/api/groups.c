@@ -160,7 +160,7 @@ void groups_get(struct request *request)
     }
     list_clear(&list);
     if (!allowed) response_fault(request, &fault);
-    else response_problem(request, FAULT_NOT_FOUND, "", "the group '%s' has no members", group);
+    else response_problem(request, FAULT_NOT_FOUND, "", "group '%s' has no members", group);
 }
 
 /* What a name leads to. At most one field is set. */

@@ -48,14 +48,15 @@ void health_ready(struct request *request)
     }
     if (!without_leader) {
         bool known = status->leader_id != 0;
-        ready = append_check(out, "leader", known, "none is known") && ready;
+        ready = append_check(out, "leader", known, "no leader is known") && ready;
         ready =
             append_check(out, "contact", status->leads || status->last_contact_ms <= CONTACT_MAX_MS,
-                         "the leader has not been heard for 5 seconds") &&
+                         "no contact with the leader for 5 seconds") &&
             ready;
-        ready = append_check(out, "log", !status->catching_up, "it is catching up") && ready;
+        ready =
+            append_check(out, "log", !status->catching_up, "catching up with the leader") && ready;
         ready = append_check(out, "keys", !has_outdated_keys(request),
-                             "the cluster does not know its new secrets keys yet") &&
+                             "the cluster does not know this server's new secrets keys yet") &&
                 ready;
     }
     g_string_append(out, ready ? "ready\n" : "not ready\n");

@@ -159,8 +159,9 @@ static void respond_without_output(struct request *request, struct log_stream *l
         response_problem(request, FAULT_UNAVAILABLE, "", "the agent cannot be reached: %s",
                          response->error);
     } else if (response->status != MHD_HTTP_OK && response->status != MHD_HTTP_NOT_FOUND) {
-        response_problem(request, FAULT_UNAVAILABLE, "", "the agent answered %u: %.200s",
-                         response->status, log->problem->str);
+        response_problem(request, FAULT_UNAVAILABLE, "",
+                         "the agent responded with status %u: %.200s", response->status,
+                         log->problem->str);
     } else if (log->requested_epoch > 0 && (log->follows || !log->may_be_empty)) {
         response_problem(request, FAULT_NOT_FOUND, "/epoch",
                          "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'",
@@ -459,7 +460,7 @@ static void request_first_output(struct request *request, const struct log_query
         children_respond_not_found(request, name);
     } else {
         response_problem(request, FAULT_CONFLICT, "",
-                         "'%s' has run on no node that is known, so there is no output", name);
+                         "'%s' has no output: it has not run on any known node", name);
     }
 }
 

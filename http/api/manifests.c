@@ -136,7 +136,7 @@ static bool read_parameters(struct request *request, Brood__ApplyManifest *apply
                                 "query parameter 'if_plan' must be the plan_id of a dry run");
     if (wait != NULL && strcmp(wait, "running") != 0)
         return response_problem(request, FAULT_INVALID, "/wait",
-                                "query parameter 'wait' can only be 'running' here");
+                                "query parameter 'wait' must be 'running' for this request");
     apply->has_if_index = request_parameter(request, "if_index") != NULL;
     apply->has_if_plan = plan != NULL;
     if (request_parameter(request, "stable_ms") != NULL)

@@ -99,7 +99,7 @@ static void cancel(struct request *request)
 static struct delivery *delivery_open(struct request *request, bool call)
 {
     if (request->thread->deliveries >= DELIVERIES_MAX) {
-        response_problem(request, FAULT_THROTTLED, "", "too many messages are under way");
+        response_problem(request, FAULT_THROTTLED, "", "too many messages are in progress");
         return NULL;
     }
     uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
@@ -154,10 +154,11 @@ static void delivery_add(struct delivery *delivery, const struct state *state,
 
     if (!child->spec->channel) {
         fail(delivery, &recipient, "error", FAULT_CONFLICT,
-             "it has no channel: its spec does not say \"channel\": true");
+             "the child has no channel: its spec does not set \"channel\": true");
     } else if (child->state != BROOD__CHILD_STATE__RUNNING || node == NULL) {
-        fail(delivery, &recipient, "not_running", FAULT_UNAVAILABLE, "it is not running but %s%s%s",
-             render_child_state(child->state), child->reason[0] == '\0' ? "" : ": ", child->reason);
+        fail(delivery, &recipient, "not_running", FAULT_UNAVAILABLE,
+             "the child is not running; its state is %s%s%s", render_child_state(child->state),
+             child->reason[0] == '\0' ? "" : ": ", child->reason);
     } else if (node->registration->http == NULL || node->registration->http[0] == '\0') {
         fail(delivery, &recipient, "error", FAULT_UNAVAILABLE,
              "the agent of node '%s' has no HTTP address", node->name);
@@ -177,12 +178,14 @@ static void copy_reply(struct delivery *delivery, struct recipient *recipient,
 
     if (!json_text_member(reply, "name", &name) || !json_text_plain_string(name, &plain) ||
         plain.size != strlen(wanted) || memcmp(plain.text, wanted, plain.size) != 0) {
-        fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent answered for another child");
+        fail(delivery, recipient, "error", FAULT_INTERNAL,
+             "the agent's response is for another child");
         return;
     }
     delivery->reply_bytes += reply.size;
     if (delivery->reply_bytes > RESPONSE_BYTES) {
-        fail(delivery, recipient, "error", FAULT_TOO_LARGE, "all replies together are too large");
+        fail(delivery, recipient, "error", FAULT_TOO_LARGE,
+             "the total size of the replies exceeds the limit");
         return;
     }
     recipient->reply = (struct json_text){g_strndup(reply.text, reply.size), reply.size};
@@ -198,7 +201,9 @@ static void copy_replies(struct batch *batch, struct json_text replies)
         struct json_text reply;
 
         if (json_text_element(replies, &position, &reply)) copy_reply(delivery, recipient, reply);
-        else fail(delivery, recipient, "error", FAULT_INTERNAL, "the agent left it out");
+        else
+            fail(delivery, recipient, "error", FAULT_INTERNAL,
+                 "the agent's response has no reply from this child");
     }
 }
 
@@ -215,7 +220,8 @@ static void handle_response(struct batch *batch, const struct client_response *r
     struct fault fault = {.code = FAULT_NONE};
     char detail[160];
 
-    g_snprintf(detail, sizeof detail, "the agent of its node answered %u", response->status);
+    g_snprintf(detail, sizeof detail, "the agent of its node responded with status %u",
+               response->status);
     if (response->status != MHD_HTTP_OK) {
         bool busy = response->status == 429;
         fail_all(batch, "error", busy ? FAULT_THROTTLED : FAULT_UNAVAILABLE, detail);
@@ -224,7 +230,7 @@ static void handle_response(struct batch *batch, const struct client_response *r
     cJSON *tree =
         json_parse_within(whole.text, whole.size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, &fault);
     if (tree == NULL || !json_text_member(whole, "replies", &replies))
-        fail_all(batch, "error", FAULT_INTERNAL, "the agent's answer is not understood");
+        fail_all(batch, "error", FAULT_INTERNAL, "invalid response from the agent");
     else copy_replies(batch, replies);
     cJSON_Delete(tree);
 }
@@ -240,10 +246,10 @@ static void fail_broken(struct batch *batch, const struct client_response *respo
                    response->error);
         fail_all(batch, "error", FAULT_UNAVAILABLE, detail);
     } else if (passed_ms >= delivery->timeout_ms) {
-        fail_all(batch, "timeout", FAULT_TIMEOUT, "the agent of its node has not answered in time");
+        fail_all(batch, "timeout", FAULT_TIMEOUT, "timed out waiting for the agent of its node");
     } else {
         g_snprintf(detail, sizeof detail,
-                   "the agent of its node did not answer, so it may or may not have been "
+                   "the agent of its node did not respond, so the message may or may not have been "
                    "delivered: %.200s",
                    response->error);
         fail_all(batch, "error", FAULT_UNKNOWN_OUTCOME, detail);
@@ -378,7 +384,7 @@ static void respond_failure(struct delivery *delivery)
 
     response_problem(delivery->request, code_from_name(failed != NULL ? failed->code : NULL), "",
                      "'%s': %s", recipient_at(delivery, 0)->child->name,
-                     failed != NULL ? failed->detail : "it failed");
+                     failed != NULL ? failed->detail : "delivery failed");
 }
 
 static void one_finished(struct delivery *delivery)
@@ -412,8 +418,7 @@ static void to_one(struct request *request, bool call)
     request_read_unlock(request);
     if (registered) {
         response_problem(request, FAULT_CONFLICT, "",
-                         "'%s' is registered for what brood does not run, so it has no channel",
-                         name);
+                         "'%s' is an external name, so it has no channel", name);
     } else if (child == NULL) {
         names_respond_not_found(request);
     } else {
@@ -498,9 +503,10 @@ static void to_group(struct request *request, bool call)
     if (scan.members <= LIMIT_CALL_MEMBERS) {
         delivery_start(scan.delivery, group_finished);
     } else {
-        response_problem(request, FAULT_LIMIT, "",
-                         "the group '%s' has %zu members; a message goes to at most %d at once",
-                         group, scan.members, LIMIT_CALL_MEMBERS);
+        response_problem(
+            request, FAULT_LIMIT, "",
+            "group '%s' has %zu members, which exceeds the limit of %d recipients for one message",
+            group, scan.members, LIMIT_CALL_MEMBERS);
     }
 }
 

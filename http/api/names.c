@@ -16,9 +16,10 @@ void names_respond_not_found(struct request *request)
     request->shown_index = index; /* the name may have been taken since the caller looked */
     if (is_service) {
         response_problem(request, FAULT_NOT_FOUND, "",
-                         "'%s' is a service: name one of its replicas, or use it as a group", name);
+                         "'%s' is a service: specify one of its replicas, or use it as a group",
+                         name);
     } else {
-        response_problem(request, FAULT_NOT_FOUND, "", "nothing has the name '%s'", name);
+        response_problem(request, FAULT_NOT_FOUND, "", "name '%s' not found", name);
     }
 }
 
@@ -82,7 +83,7 @@ static void compare_fencing_token(struct request *request, struct operation *ope
         response_message(request, MHD_HTTP_OK, &response.base);
     } else if (is_external(request)) {
         response_problem(request, FAULT_CONFLICT, "",
-                         "brood does not run '%s', so that it has no fence", name);
+                         "'%s' is an external name, so it has no fence", name);
     } else {
         names_respond_not_found(request);
     }
@@ -95,7 +96,7 @@ void names_check(struct request *request)
 
     if (body == NULL) return;
     if (!body->has_fence) {
-        response_problem(request, FAULT_INVALID, "/fence", "'fence' is missing");
+        response_problem(request, FAULT_INVALID, "/fence", "'fence' is required");
     } else {
         request->number = body->fence;
         request_barrier(request, compare_fencing_token);

@@ -81,7 +81,7 @@ void nodes_get(struct request *request)
         request->etag = node->modify_index;
     }
     request_read_unlock(request);
-    if (text == NULL) response_problem(request, FAULT_NOT_FOUND, "", "there is no node '%s'", name);
+    if (text == NULL) response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found", name);
     else response_json(request, MHD_HTTP_OK, text, size);
 }
 
@@ -156,7 +156,7 @@ void nodes_drain(struct request *request)
     if (body == NULL) return;
     if (body->has_deadline_ms && body->deadline_ms < 0) {
         response_problem(request, FAULT_INVALID, "/deadline_ms",
-                         "'deadline_ms' cannot be negative");
+                         "'deadline_ms' must not be negative");
     } else {
         command.kind = BROOD__NODE_CHANGE__KIND__DRAIN;
         command.has_deadline_ms = body->has_deadline_ms;
@@ -176,8 +176,8 @@ void nodes_undrain(struct request *request)
 static bool check_text(struct request *request, const char *field, const char *text)
 {
     if (text == NULL || strlen(text) <= LIMIT_TEXT_BYTES) return true;
-    return response_problem(request, FAULT_INVALID, field, "'%s' has at most %d bytes", field + 1,
-                            LIMIT_TEXT_BYTES);
+    return response_problem(request, FAULT_INVALID, field, "'%s' must not exceed %d bytes",
+                            field + 1, LIMIT_TEXT_BYTES);
 }
 
 /* The state machine refuses a node that is ready. Only the leader knows that a silent one is alive.
@@ -193,7 +193,7 @@ static bool check_not_renewing(struct request *request)
     shared_state_done(plane->state);
     if (!renews) return true;
     return response_problem(request, FAULT_CONFLICT, "",
-                            "node '%s' is alive: its agent renews its lease",
+                            "node '%s' is alive: its agent is renewing its lease",
                             request->arguments[0]);
 }
 

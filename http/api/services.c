@@ -31,8 +31,8 @@ void services_respond_not_found(struct request *request, const char *name)
     bool is_child = state_child(request_read_lock(request), name) != NULL;
     request_read_unlock(request);
     request->shown_index = index; /* the service may have been created since the caller looked */
-    response_problem(request, FAULT_NOT_FOUND, "", "there is no service '%s'%s", name,
-                     is_child ? ": it is the name of a child" : "");
+    response_problem(request, FAULT_NOT_FOUND, "", "service '%s' not found%s", name,
+                     is_child ? ": that name belongs to a child" : "");
 }
 
 static void respond_service(struct request *request, const Brood__Service *service)

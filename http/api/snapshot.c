@@ -58,11 +58,10 @@ static bool may_show_secrets(struct request *request, bool requested)
         return gate_refuse(request, &fault);
     }
     return requested ||
-           response_problem(
-               request, FAULT_CONFLICT, "/plain_secrets",
-               "the snapshot would show secrets that were set without --secrets-key-file; "
-               "give the servers a key and run 'brood secret reseal', or save it anyway with "
-               "--plain-secrets or ?plain_secrets");
+           response_problem(request, FAULT_CONFLICT, "/plain_secrets",
+                            "the snapshot would expose unencrypted secrets that were set without "
+                            "--secrets-key-file; give the servers a key and run 'brood secret "
+                            "reseal', or save it anyway with --plain-secrets or ?plain_secrets");
 }
 
 void snapshot_get(struct request *request)

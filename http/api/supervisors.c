@@ -72,7 +72,7 @@ void supervisors_get(struct request *request)
     }
     request_read_unlock(request);
     if (text == NULL)
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no supervisor '%s'", name);
+        response_problem(request, FAULT_NOT_FOUND, "", "supervisor '%s' not found", name);
     else response_json(request, MHD_HTTP_OK, text, size);
 }
 
@@ -117,7 +117,7 @@ void supervisors_put(struct request *request)
     if (put.spec->name == NULL) put.spec->name = g_strdup(name);
     if (strcmp(put.spec->name, name) != 0) {
         response_problem(request, FAULT_INVALID, "/name",
-                         "the name in the body is not '%s', as in the path", name);
+                         "the name in the body must match '%s' in the path", name);
     } else if (!supervisor_check(put.spec, "", &fault)) {
         response_fault(request, &fault);
     } else {

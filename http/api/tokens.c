@@ -59,8 +59,7 @@ static struct token_record *find_token(struct request *request)
         found != NULL && may_see(request, found) ? token_ref(found) : NULL;
     request_read_unlock(request);
     /* The id is not quoted: somebody may have given the secret instead. */
-    if (record == NULL)
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no token with this id");
+    if (record == NULL) response_problem(request, FAULT_NOT_FOUND, "", "token not found");
     return record;
 }
 
@@ -109,7 +108,8 @@ static void created(struct request *request, struct apply_result *result)
     if (request->dry_run) {
         response_empty(request, MHD_HTTP_NO_CONTENT);
     } else if (result->token == NULL) {
-        response_problem(request, FAULT_NOT_FOUND, "", "the token was made, and has been revoked");
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "the token was created, but has since been revoked");
     } else {
         Brood__CreatedToken response = BROOD__CREATED_TOKEN__INIT;
         message_borrow_fields(&response.base, &result->token->token->base);
@@ -175,7 +175,8 @@ static void create_fixed(struct request *request, Brood__Token__Kind kind, const
     if (body == NULL) return;
     if (body->name != NULL || body->kind != BROOD__TOKEN__KIND__USER || body->n_rules > 0 ||
         body->has_ttl_ms) {
-        response_problem(request, FAULT_INVALID, "", "this takes no other field than 'sha256'");
+        response_problem(request, FAULT_INVALID, "",
+                         "this request accepts only the field 'sha256'");
         return;
     }
     Brood__TokenRequest wanted = *body;
@@ -239,5 +240,5 @@ void nodes_revoke(struct request *request)
     else
         response_problem(
             request, FAULT_NOT_FOUND, "",
-            "there is no node '%s'; 'force' revokes certificates of that name all the same", name);
+            "node '%s' not found; use 'force' to revoke certificates with that name anyway", name);
 }

@@ -169,7 +169,7 @@ static void take_response(struct surveyed_node *node, const struct client_respon
     if (usage == NULL || usage->n_nodes != 1)
         node->error = g_strdup("the response of its agent is malformed");
     else if (strcmp(usage->nodes[0]->name, node->record->name) != 0)
-        node->error = g_strdup("the agent of another node has responded at its address");
+        node->error = g_strdup("the agent of another node responded at its address");
     else node->usage = g_steal_pointer(&usage);
 }
 
@@ -192,8 +192,9 @@ static const char *find_obstacle(const struct surveyed_node *node, uint64_t now_
     if (node->record->state == BROOD__NODE_STATE__NODE_LEFT) return "the node has left";
     if (node_is_gone(node->record)) return "the node is lost";
     if (address == NULL || address[0] == '\0') return "its agent has no HTTP address";
-    return now_ms >= node->survey->deadline_ms ? "the timeout passed before its agent was asked"
-                                               : NULL;
+    return now_ms >= node->survey->deadline_ms
+               ? "timed out before the request was sent to its agent"
+               : NULL;
 }
 
 static void ask(struct surveyed_node *node)
@@ -248,7 +249,7 @@ void usage_get(struct request *request)
         !request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms))
         return;
     if (request->thread->usage_surveys >= SURVEYS_MAX) {
-        response_problem(request, FAULT_THROTTLED, "", "too many requests for usage are under way");
+        response_problem(request, FAULT_THROTTLED, "", "too many usage requests are in progress");
         return;
     }
     struct survey *survey = g_memdup2(&wanted, sizeof wanted);

@@ -93,7 +93,7 @@ uint64_t audit_refusal(struct audit *audit, const struct audit_entry *entry,
     pthread_mutex_unlock(&audit->mutex);
     if (is_first && audit->logs) {
         g_autoptr(GString) line = begin_line(entry, fault_code_name(fault->code));
-        g_string_append_printf(line, " unlogged=%u why=", unlogged);
+        g_string_append_printf(line, " unlogged=%u reason=", unlogged);
         append_quoted(line, fault->detail, strlen(fault->detail));
         write_line(audit, line);
     }

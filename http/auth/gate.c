@@ -106,7 +106,7 @@ static bool parse_authorization(struct request *request, struct fault *fault)
     MHD_get_connection_values(request->connection, MHD_HEADER_KIND, count_authorizations, &count);
     if (count > 1)
         return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                         "a request has one Authorization header, not %u", count);
+                         "only one Authorization header is allowed, but the request has %u", count);
     if (!token_hash_header(header, caller->hash, fault)) return false;
     if (g_strcmp0(caller->hash, options_of(request)->local_token_hash) != 0 ||
         !connections_is_local(request->connection))
@@ -203,8 +203,10 @@ static bool need(const struct request *request, const char *what, struct fault *
 {
     if (request->caller.kind == BROOD__TOKEN__KIND__ANONYMOUS)
         return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                         "this needs %s, and the request has no token", what);
-    return fault_set(fault, FAULT_FORBIDDEN, "", "this needs %s, and the request is by %s", what,
+                         "authentication required: this request requires %s, but has no token",
+                         what);
+    return fault_set(fault, FAULT_FORBIDDEN, "",
+                     "permission denied: this request requires %s, but was sent by %s", what,
                      request->caller.name);
 }
 
@@ -231,8 +233,8 @@ static bool check_route(const struct request *request, const struct state *state
         return request->from_server || request->certificate.role == TLS_CLIENT ||
                is_from_this_machine(request) ||
                fault_set(fault, FAULT_FORBIDDEN, "",
-                         "the first token needs a request from the server's own machine, or a "
-                         "client certificate");
+                         "permission denied: creating the first token requires a request from the "
+                         "server's own machine, or a client certificate");
     case RIGHT_READ:
     case RIGHT_OPERATE:
     case RIGHT_DEPLOY:
@@ -387,9 +389,10 @@ static void resolve_token(struct request *request, enum wake_reason reason);
 static void refuse_unknown(struct request *request, bool bootstrapped)
 {
     struct fault fault;
-    fault_set(&fault, FAULT_UNAUTHORIZED, "", "the token is not known: %s",
-              bootstrapped ? "it was revoked or used up, is incomplete, or is another cluster's"
-                           : "this cluster has none yet; see 'brood token bootstrap'");
+    fault_set(&fault, FAULT_UNAUTHORIZED, "", "unknown token: %s",
+              bootstrapped
+                  ? "it was revoked or already used, is incomplete, or belongs to another cluster"
+                  : "this cluster has no tokens yet; run 'brood token bootstrap'");
     gate_refuse(request, &fault);
 }
 
@@ -415,7 +418,8 @@ static void learn_token(struct request *request, bool leads, bool bootstrapped)
     } else if (age_ms >= LEARN_MS || request->thread->closing ||
                (request->forwarded && !is_expected)) {
         response_problem(request, FAULT_NO_LEADER, "",
-                         "this server does not know the token, and no leader has told it of one");
+                         "cannot verify the token: this server does not know it, and no leader has "
+                         "confirmed it");
     } else if (is_expected || request->caller.confirmed ||
                !forward_verify_token(request, LEARN_MS - age_ms, on_leader_response)) {
         wait_ms(request, POLL_MS, resolve_token);

@@ -20,16 +20,17 @@ static bool check_page(const struct request *request, const struct tls_connectio
     if (request_header(request, ORIGIN_PROGRAM_HEADER) == NULL &&
         !origin_host_is_known(host, origin, request->thread->server->options.hosts) &&
         (tls == NULL || !origin_host_is_known(host, origin, tls_connection_own_names(tls)))) {
-        return fault_set(
-            fault, FAULT_FORBIDDEN, "",
-            "Host '%.100s' is no name of this server: use its address, or give it --allow-host",
-            host);
+        return fault_set(fault, FAULT_FORBIDDEN, "",
+                         "Host '%.100s' is not a name of this server: use the server's address, or "
+                         "add the name with --allow-host",
+                         host);
     }
     const char *fetch_site = request_header(request, "Sec-Fetch-Site");
     if (!origin_is_same(origin, host) && !origin_is_same_but_for_port(origin, host, fetch_site))
-        return fault_set(fault, FAULT_FORBIDDEN, "", "a page of '%s' may ask nothing here", origin);
+        return fault_set(fault, FAULT_FORBIDDEN, "",
+                         "cross-origin requests from '%s' are not allowed", origin);
     if (origin_site_is_foreign(fetch_site) && !opens_dashboard(request))
-        return fault_set(fault, FAULT_FORBIDDEN, "", "a page of another site may ask nothing here");
+        return fault_set(fault, FAULT_FORBIDDEN, "", "cross-site requests are not allowed");
     return true;
 }
 

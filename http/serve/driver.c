@@ -218,7 +218,7 @@ static void wake(void *driver)
 
 static bool fail(GError **error, const char *reason)
 {
-    return error_set(error, ERROR_FAILED, "start the HTTP server: %s", reason);
+    return error_set(error, ERROR_FAILED, "cannot start the HTTP server: %s", reason);
 }
 
 static bool start(struct http_driver *driver, uv_loop_t *loop, GError **error)
@@ -230,7 +230,7 @@ static bool start(struct http_driver *driver, uv_loop_t *loop, GError **error)
         if (driver->key == NULL) return false;
     }
     driver->daemon = start_daemon(driver);
-    if (driver->daemon == NULL) return fail(error, "libmicrohttpd cannot be started");
+    if (driver->daemon == NULL) return fail(error, "libmicrohttpd failed to start");
     int code = open_handles(driver, loop);
     return code == 0 || fail(error, uv_strerror(code));
 }

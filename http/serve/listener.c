@@ -72,7 +72,7 @@ static int open_sockets(union endpoint *endpoint, int *fds, unsigned count)
 
 static bool fail(GError **error, const char *address, const char *reason, int code)
 {
-    error_set(error, ERROR_FAILED, "listen for HTTP on '%s': %s", address, reason);
+    error_set(error, ERROR_FAILED, "cannot listen for HTTP on '%s': %s", address, reason);
     errno = code;
     return false;
 }

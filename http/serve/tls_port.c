@@ -107,7 +107,7 @@ static void refuse_plain_http(struct tls_connection *connection)
 {
     struct fault fault;
     fault_set(&fault, FAULT_INVALID, "",
-              "this port speaks TLS: use https:// and the cluster's CA certificate");
+              "this port requires TLS: use https:// and the cluster's CA certificate");
     Brood__Problem problem = problem_from_fault(&fault);
     size_t size = 0;
     g_autofree char *body = json_encode_text(&problem.base, &size);
@@ -167,7 +167,7 @@ static void prepare_session(struct tls_connection *connection)
         gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE,
                                own_key != NULL ? own_key : credentials->loaded) < 0 ||
         gnutls_session_ticket_enable_server(session, &credentials->ticket_key) < 0) {
-        g_error("no memory for a TLS session");
+        g_error("cannot set up a TLS session: out of memory");
     }
     gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
     gnutls_handshake_set_max_packet_length(session, HANDSHAKE_BYTES_MAX);
@@ -307,7 +307,8 @@ char *tls_port_use_own_key(struct tls_port *port, GError **error)
     if (code >= 0)
         code = gnutls_certificate_set_x509_key(port->own_key, &pair.certificate, 1, pair.key);
     if (code >= 0) return g_steal_pointer(&digest);
-    error_set(error, ERROR_FAILED, "make a key for the HTTP port: %s", gnutls_strerror(code));
+    error_set(error, ERROR_FAILED, "cannot create a key for the HTTP port: %s",
+              gnutls_strerror(code));
     return NULL;
 }
 

@@ -1,6 +1,6 @@
 # Prometheus alert rules for brood; see monitoring.md in its documentation. Scrape all servers of a cluster in one job.
 #
-# The critical alerts fire when `brood status` fails, and only then, apart from their delays. They hold no rules of
+# The critical alerts fire when `brood status` fails, and only then, apart from their delays. They have no logic of
 # their own: the servers decide what a problem is.
 groups:
   - name: brood
@@ -13,14 +13,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Problem: {{ $labels.id }}"
-          description: "`brood status` has the details and the advice."
+          description: "Run `brood status` for details and advice."
 
       - alert: BroodNoLeader
         expr: max without (instance) (brood_leader) == 0 or absent(brood_leader)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No server that Prometheus reaches is the leader, so other problems are not known"
+          summary: "Prometheus cannot reach a leader, so other problems cannot be detected"
 
       - alert: BroodServerNotScraped
         expr: up{job="brood"} == 0
@@ -41,5 +41,5 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} tokens expire soon, and have no successor"
-          description: "`brood status` names them to an admin."
+          summary: "{{ $value }} tokens expire soon and have no replacement"
+          description: "Run `brood status` with an admin token to list them."

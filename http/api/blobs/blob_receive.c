@@ -47,7 +47,8 @@ static void keep(struct upload *upload, GError **error)
     struct transfer *transfer = &upload->transfer;
     const char *sum = summed_file_sum(upload->file);
     if (strcmp(sum, transfer->sum) != 0)
-        fault_set(&transfer->fault, FAULT_INVALID, "/sha256", "the body's sha256 is %s", sum);
+        fault_set(&transfer->fault, FAULT_INVALID, "/sha256",
+                  "checksum mismatch: the SHA-256 of the body is %s", sum);
     else if (!upload->dry_run && summed_file_sync(upload->file, error))
         blob_store_commit(transfer->store, upload->part, sum, upload->size, error);
 }
@@ -120,10 +121,13 @@ bool blobs_receive(struct request *request, struct fault *fault)
     const char *length = request_header(request, MHD_HTTP_HEADER_CONTENT_LENGTH);
     uint64_t size = length != NULL ? g_ascii_strtoull(length, NULL, 10) : 0;
     if (request_header(request, MHD_HTTP_HEADER_TRANSFER_ENCODING) != NULL)
-        return fault_set(fault, FAULT_INVALID, "", "a blob needs a Content-Length, not chunks");
+        return fault_set(
+            fault, FAULT_INVALID, "",
+            "a blob upload requires Content-Length; chunked encoding is not supported");
     if (size > LIMIT_ARTIFACT_BYTES)
         return fault_set(fault, FAULT_TOO_LARGE, "",
-                         "a blob has at most %" G_GUINT64_FORMAT " bytes", LIMIT_ARTIFACT_BYTES);
+                         "the blob exceeds the limit of %" G_GUINT64_FORMAT " bytes",
+                         LIMIT_ARTIFACT_BYTES);
     if (size == 0) return true;
     struct upload *upload =
         transfer_begin(request, BLOB_RECEIVE, request->arguments[0], sizeof *upload, fault);

@@ -123,15 +123,16 @@ static void on_peer_copy(struct call_response *response, void *data)
     if (g_steal_pointer(&peer->call) == NULL) return; /* the round is over */
     if (response->outcome != CLIENT_RESPONDED) {
         fault_set(&fault, FAULT_UNAVAILABLE, "",
-                  "server %" G_GUINT64_FORMAT " does not answer, so it has no copy of the blob; "
-                  "'brood push --majority' or ?majority does without it",
+                  "server %" G_GUINT64_FORMAT
+                  " does not respond, so the blob was not copied to it; use 'brood push "
+                  "--majority' or ?majority to require only a majority of the servers",
                   peer->id);
     } else if (response->status != MHD_HTTP_NO_CONTENT) {
         enum fault_code code = response->status == MHD_HTTP_NOT_FOUND  ? FAULT_NOT_FOUND
                                : response->status == MHD_HTTP_CONFLICT ? FAULT_LIMIT
                                                                        : FAULT_UNAVAILABLE;
-        fault_set(&fault, code, "", "copy to server %" G_GUINT64_FORMAT ": %s", peer->id,
-                  response->error != NULL ? response->error : "its answer is not understood");
+        fault_set(&fault, code, "", "cannot copy the blob to server %" G_GUINT64_FORMAT ": %s",
+                  peer->id, response->error != NULL ? response->error : "invalid response");
     }
     count_outcome(peer->request, &fault);
 }
@@ -215,7 +216,8 @@ void blobs_put(struct request *request)
     request_read_unlock(request);
     copy->asked_index = request->shown_index;
     if (copy->size == 0)
-        response_problem(request, FAULT_NOT_FOUND, "", "there is no blob %s yet: send its bytes",
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "blob %s not found; send its content in the request body",
                          request->arguments[0]);
     else if (request->dry_run) enter(request);
     else request_copies(request);

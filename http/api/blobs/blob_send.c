@@ -107,8 +107,8 @@ static void open_file(void *data)
     g_autofree char *path = blob_store_path(transfer->store, transfer->sum);
     struct stat status;
     if (blob_store_is_damaged(transfer->store, transfer->sum)) {
-        fault_set(&transfer->fault, FAULT_NOT_FOUND, "",
-                  "this server's file of the blob %s is damaged", transfer->sum);
+        fault_set(&transfer->fault, FAULT_NOT_FOUND, "", "blob %s is damaged on this server",
+                  transfer->sum);
         return;
     }
     transfer->clear = stream_clear;
@@ -116,9 +116,11 @@ static void open_file(void *data)
     if (stream->file >= 0 && fstat(stream->file, &status) == 0)
         stream->size = (uint64_t)status.st_size;
     else if (errno == ENOENT)
-        fault_set(&transfer->fault, FAULT_NOT_FOUND, "", "this server has no blob %s",
+        fault_set(&transfer->fault, FAULT_NOT_FOUND, "", "blob %s not found on this server",
                   transfer->sum);
-    else fault_set(&transfer->fault, FAULT_UNAVAILABLE, "", "open the blob: %s", g_strerror(errno));
+    else
+        fault_set(&transfer->fault, FAULT_UNAVAILABLE, "", "cannot open the blob: %s",
+                  g_strerror(errno));
 }
 
 static void send_blob(struct request *request, const char *sum)
@@ -151,5 +153,5 @@ void agents_blob(struct request *request)
         send_blob(request, sum);
         return;
     }
-    response_problem(request, FAULT_NOT_FOUND, "", "no child of this node names that blob");
+    response_problem(request, FAULT_NOT_FOUND, "", "no child on this node uses that blob");
 }

@@ -82,7 +82,7 @@ static void decide(struct request *request)
               "too few of the other servers have the blobs of server %" G_GUINT64_FORMAT
               ": server %" G_GUINT64_FORMAT " %s",
               removal->leaving->id, behind->id,
-              behind->missing != NULL ? "has not copied them yet" : "does not answer");
+              behind->missing != NULL ? "has not copied them yet" : "does not respond");
     fault.retryable = is_silent || behind->missing != NULL;
     response_fault(request, &fault);
 }

@@ -294,7 +294,7 @@ class Client(threading.Thread):
                 time.sleep(self.order.uniform(0.05, 0.5))
                 continue
             if answer.status == 201 or (
-                maybe_sent and answer.status == 404 and "has gone" in answer.json["detail"]
+                maybe_sent and answer.status == 404 and "no longer exists" in answer.json["detail"]
             ):
                 if answer.status == 201:
                     self.learn(name, answer, answer.json)

@@ -134,7 +134,7 @@ def signing_in(cluster, screenshot=None):
         )
 
     def sign_in(token):
-        shows("#dialog[open]", "needs a token")
+        shows("#dialog[open]", "requires a token")
         expect(
             "shop-web" not in browser.text("#main"), "the page shows a child before it has a token"
         )

@@ -365,7 +365,7 @@ def a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(trial):
     expect(not trial.api.child("dash-cron")["schedule"]["paused"], "it is still paused")
     trial.go("#/children")
     trial.browser.wait("return document.querySelector('#job-list time[datetime*=\"-02-29\"]');")
-    trial.wait_text("#job-list", "dash-jobon requestfailed")
+    trial.wait_text("#job-list", "dash-jobon demandfailed")
     trial.shot("jobs")
     trial.click('#job-list a[href*="dash-cron"]')
     trial.wait_text("#drawer-panel", "Run 1")
@@ -493,7 +493,7 @@ def a_node_has_a_page_with_its_usage_children_and_events(trial):
     trial.browser.press("Escape")
     trial.browser.wait("return location.hash === '#/nodes';")
     trial.go("#/node/no-such-node")
-    trial.wait_text(".drawer-reason", "no node of this name")
+    trial.wait_text(".drawer-reason", "Node not found")
 
 
 @check
@@ -590,7 +590,7 @@ def remove_takes_a_child_off_the_table(trial):
     trial.wait_text("#drawer-title", "dash-broken")
     trial.browser.click('#drawer [data-action="remove"]')
     trial.confirm()
-    trial.wait_text(".drawer-reason", "no child of this name")
+    trial.wait_text(".drawer-reason", "Child not found")
     trial.browser.press("Escape")
     trial.browser.wait(
         "return document.querySelector('#children-body tr[data-name=\"dash-broken\"]') === null;",

@@ -31,7 +31,7 @@ def outage(cluster, screenshots=None):
         trial.shot("node-lost")
         trial.click('#problem-list [data-key="node/n1"] .problem-title')
         shows("#drawer .drawer-state", "lost")
-        shows("#drawer .graphs", "Its usage is not known")
+        shows("#drawer .graphs", "Usage is not available")
         trial.shot("node-lost-page")
         trial.go("#/child/db/logs")
         shows(".log-status", "the agent cannot be reached")

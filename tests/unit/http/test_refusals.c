@@ -174,7 +174,7 @@ START_TEST(a_write_whose_client_has_gone_is_not_begun)
         g_string_append_len(response, part, size);
     close(fd);
     ck_assert_msg(g_str_has_prefix(response->str, "HTTP/1.1 503 "), "%s", response->str);
-    ck_assert_msg(strstr(response->str, "nothing was done") != NULL, "%s", response->str);
+    ck_assert_msg(strstr(response->str, "was not executed") != NULL, "%s", response->str);
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL);
 }
 END_TEST

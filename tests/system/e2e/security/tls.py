@@ -135,7 +135,7 @@ def check_protocol(cluster):
         expect(
             answer.status == 400 and "https://" in answer.json["detail"], f"plain HTTP: {answer}"
         )
-    expect_refused(cluster, "speaks TLS", "-s", f"http://{cluster.address()}", "ps")
+    expect_refused(cluster, "requires TLS", "-s", f"http://{cluster.address()}", "ps")
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context, session = cluster.authority.context(), None
         context.maximum_version = version

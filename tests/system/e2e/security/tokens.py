@@ -47,9 +47,9 @@ def check_bad_tokens(cluster, server):
     good = cluster.token
     for header, words in (
         (None, "no token"),
-        (f"Bearer {good[:-1]}", "not known"),
+        (f"Bearer {good[:-1]}", "unknown token"),
         (f"Bearer {good[:9]}", "32 to 256"),
-        (f"Bearer {good[::-1]}", "not known"),
+        (f"Bearer {good[::-1]}", "unknown token"),
         (f"Bearer {good * 40}", "32 to 256"),
         (f"Bearer {good} {good}", "only letters"),
         (f"Basic {good}", "Bearer TOKEN"),
@@ -168,7 +168,7 @@ def check_audit(cluster, leader, follower):
     )
     local = pathlib.Path(cluster.server(follower).directory, "local-token").read_text().split()[0]
     unauthorized(
-        send_request(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "not known"
+        send_request(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "unknown token"
     )
     return secret
 
@@ -186,7 +186,7 @@ def check_refusals(cluster, number):
     connection.source_address = ("127.0.0.88", 0)
     for _ in range(30):
         unauthorized(
-            send_request(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "not known"
+            send_request(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "unknown token"
         )
     seconds = time.monotonic() - began
     lines = cluster.server(number).log_text().count("from=127.0.0.88")
@@ -265,7 +265,7 @@ def bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(cluster):
     )
     check_lost_leader(cluster, cluster.wait_leader())
     # Although a server has read its file again.
-    unauthorized(cluster.get("/v1/children", headers=bearer(first)), "not known")
+    unauthorized(cluster.get("/v1/children", headers=bearer(first)), "unknown token")
     found = subprocess.run(
         ["grep", "-rlF", "-f-", "--exclude-dir=tls", cluster.directory],
         input="\n".join((first, secret, cluster.token)),
@@ -396,7 +396,7 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     )
     agent = joining_agent(cluster, "n2", token)
     wait_node("n2", "ready")
-    expect_no_join(cluster, "n2", token, "used up")
+    expect_no_join(cluster, "n2", token, "already used")
     kept = pathlib.Path(cluster.data, "agent-n2", "node-token")
     expect_equal(kept.stat().st_mode & 0o777, 0o600, "the mode of its token")
     for answer_lost in (False, True):
@@ -441,7 +441,7 @@ def a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     expect_equal(
         {child["node"] for child in cluster.wait_all_running(2)}, {"n2"}, "where the children run"
     )
-    unauthorized(cluster.get("/v1/agents/n2/assignments", headers=stolen), "not known")
+    unauthorized(cluster.get("/v1/agents/n2/assignments", headers=stolen), "unknown token")
     cluster.api("DELETE", "/v1/nodes/n1", status=204)
     unauthorized(
         send_request(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked"
