@@ -6,6 +6,6 @@
 bool fail_errno(GError **error, const char *what, const char *path)
 {
     int code = errno;
-    return error_set(error, error_code_from_errno(code), "%s '%s': %s", what, path,
+    return error_set(error, error_code_from_errno(code), "cannot %s '%s': %s", what, path,
                      g_strerror(code));
 }

@@ -5,7 +5,7 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* "WHAT 'PATH': why". Returns false. */
+/* Sets the error "cannot WHAT 'PATH': CAUSE", so `what` begins with a verb. Returns false. */
 bool fail_errno(GError **error, const char *what, const char *path);
 
 #endif

@@ -13,7 +13,7 @@ GTimeZone *time_zone_load(const char *name, GError **error)
     GTimeZone *zone = exists ? g_time_zone_new_identifier(name) : NULL;
     if (zone == NULL)
         error_set(error, ERROR_NOT_FOUND,
-                  "the time zone database (tzdata) has no zone '%s'; use a name such as "
+                  "time zone '%s' not found in the time zone database (tzdata); use a name such as "
                   "Europe/Berlin or UTC",
                   name);
     return zone;

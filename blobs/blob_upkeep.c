@@ -14,6 +14,7 @@ struct blob_upkeep {
     struct controlplane *plane;
     uint64_t grace_ms;
     GHashTable *unused; /* a blob's modify_index, as text → since when */
+    GHashTable *logged; /* sums of the blobs whose failed copy was logged, until none is missing */
     uint64_t retry_ms;  /* no copying before then */
     atomic_uint missing;
     struct periodic *task;
@@ -58,7 +59,7 @@ static bool copy(struct blob_upkeep *upkeep, const Brood__Blob *blob, uint64_t l
     struct blob_copy wanted = {blob->sha256, blob->size_bytes, leader_id, blob->modify_index};
     struct fault fault;
     if (blob_store_fetch(upkeep->store, &wanted, &fault)) return true;
-    if (upkeep->missing == 0) g_message("%s", fault.detail);
+    if (g_hash_table_add(upkeep->logged, g_strdup(blob->sha256))) g_message("%s", fault.detail);
     return false;
 }
 
@@ -97,6 +98,7 @@ static void run_round(struct blob_upkeep *upkeep, const struct server_status *st
         else if (!blob_store_has(upkeep->store, blob->sha256))
             missing += !copies || !copy(upkeep, blob, status->leader_id);
     upkeep->missing = missing;
+    if (missing == 0) g_hash_table_remove_all(upkeep->logged);
     if (copies && missing > 0) upkeep->retry_ms = clock_boot_ms() + RETRY_MS;
 }
 
@@ -118,6 +120,7 @@ struct blob_upkeep *blob_upkeep_open(struct blob_store *store, struct controlpla
     upkeep->plane = plane;
     upkeep->grace_ms = grace_ms;
     upkeep->unused = unused_new();
+    upkeep->logged = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     upkeep->task = periodic_start("blobs", ROUND_MS, run, upkeep, NULL);
     return upkeep;
 }
@@ -126,6 +129,7 @@ void blob_upkeep_close(struct blob_upkeep *upkeep)
 {
     periodic_stop(upkeep->task);
     g_hash_table_unref(upkeep->unused);
+    g_hash_table_unref(upkeep->logged);
     g_free(upkeep);
 }
 

@@ -83,12 +83,12 @@ static char *decode(struct call_response *response, const ProtobufCMessageDescri
 {
     if (response->problem.detail != NULL) return g_strdup(response->problem.detail);
     if (type != NULL ? response->status != 200 : response->status >= 300)
-        return g_strdup_printf("it answers with status %u", response->status);
+        return g_strdup_printf("unexpected HTTP status %u", response->status);
     if (type == NULL) return NULL;
     struct fault fault;
     response->message = json_decode_tolerant(type, response->body, response->size, &fault);
     if (response->message != NULL) return NULL;
-    return g_strdup_printf("its answer is not understood: %s%s%s", fault.field,
+    return g_strdup_printf("invalid response: %s%s%s", fault.field,
                            fault.field[0] != '\0' ? ": " : "", fault.detail);
 }
 

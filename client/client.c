@@ -169,8 +169,9 @@ static void call_finish_with(struct client_call *call, CURLcode code)
         error = cause;
         call->untrusted = true;
     }
-    if (call->too_large) error = "the answer is larger than allowed";
-    if (code == CURLE_ABORTED_BY_CALLBACK) error = "the connection broke before an answer came";
+    if (call->too_large) error = "the response exceeds the size limit";
+    if (code == CURLE_ABORTED_BY_CALLBACK)
+        error = "the connection closed before a response arrived";
     call_finish(call, call->sent ? CLIENT_BROKEN : CLIENT_UNREACHABLE, error);
 }
 
@@ -392,7 +393,8 @@ static int set_watch(CURL *easy, curl_socket_t fd, int what, void *data, void *s
     if (watch == NULL) {
         watch = g_new0(struct watch, 1);
         int code = uv_poll_init_socket(client->loop, &watch->poll, fd);
-        if (code != 0) g_error("watch a socket: %s", uv_strerror(code)); /* nothing would wake it */
+        if (code != 0)
+            g_error("cannot watch a socket: %s", uv_strerror(code)); /* nothing would wake it */
         watch->client = client;
         watch->fd = fd;
         watch->poll.data = watch;
@@ -465,7 +467,8 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     initialise_once();
     CURLM *multi = curl_multi_init();
     if (multi == NULL) {
-        error_set(error, ERROR_NO_DESCRIPTORS, "start the HTTP client: no memory or descriptors");
+        error_set(error, ERROR_NO_DESCRIPTORS,
+                  "cannot start the HTTP client: out of memory or file descriptors");
         return NULL;
     }
     /* libcurl makes a pair of sockets for itself that an exec would leave open. */

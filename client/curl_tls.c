@@ -68,10 +68,10 @@ char *curl_tls_describe_failure(CURL *easy, const struct tls_credentials *creden
         return g_strdup_printf("its certificate is not accepted: %s", curl_error);
     if (curl_tls_failed_by_time(easy)) {
         g_autofree char *period = describe_period(easy, credentials);
-        return g_strdup_printf("its certificate, or an authority, %s: %s",
+        return g_strdup_printf("its certificate or a CA certificate %s: %s",
                                (faults & GNUTLS_CERT_EXPIRED) != 0 ? "has expired"
                                                                    : "is not valid yet",
-                               period != NULL ? period : "check the clock here");
+                               period != NULL ? period : "check the local clock");
     }
     /* libcurl compares the name only after the chain has passed. */
     if (faults == 0) return g_strdup("its certificate is not for this host name or address");
@@ -79,7 +79,7 @@ char *curl_tls_describe_failure(CURL *easy, const struct tls_credentials *creden
         return g_strdup(
             "its certificate is not valid: the chain is insecure or breaks a constraint");
     if (credentials != NULL)
-        return g_strdup("its certificate is not signed by an authority in --cacert or --tls-ca");
-    return g_strconcat("its certificate is not signed by an authority that this system trusts",
-                       is_external ? "" : "; give the cluster's with --cacert", NULL);
+        return g_strdup("its certificate is not signed by a CA in --cacert or --tls-ca");
+    return g_strconcat("its certificate is not signed by a CA that this system trusts",
+                       is_external ? "" : "; specify the cluster's CA with --cacert", NULL);
 }

@@ -32,7 +32,8 @@ static size_t on_bytes(char *bytes, size_t one, size_t count, void *data)
     struct transfer *transfer = data;
     uint64_t size = summed_file_size(transfer->file) + one * count;
     if (size > transfer->download->size_max) {
-        error_set(&transfer->error, ERROR_INVALID, "it has more than %" G_GUINT64_FORMAT " bytes",
+        error_set(&transfer->error, ERROR_INVALID,
+                  "the file exceeds the limit of %" G_GUINT64_FORMAT " bytes",
                   transfer->download->size_max);
     } else if (!disk_has_room(summed_file_descriptor(transfer->file),
                               one * count + transfer->download->reserve_bytes)) {
@@ -120,12 +121,13 @@ static GError *try_source(struct transfer *transfer, const char *url)
         g_autofree char *found = g_strdup(summed_file_sum(transfer->file));
         if (!summed_file_reset(transfer->file, &error)) return error;
         if (resumes) return try_source(transfer, url); /* it cannot, or the beginning was bad */
-        return g_error_new(BROOD_ERROR, ERROR_INVALID, "its sha256 is %s, not %s", found,
+        return g_error_new(BROOD_ERROR, ERROR_INVALID,
+                           "checksum mismatch: the sha256 is %s, not %s", found,
                            transfer->download->sum);
     }
     if (code != CURLE_HTTP_RETURNED_ERROR) {
         return g_error_new_literal(BROOD_ERROR, ERROR_AGAIN,
-                                   is_over(transfer) ? "it took too long"
+                                   is_over(transfer) ? "the download timed out"
                                                      : curl_easy_strerror(code));
     }
     transfer->progressed |= status == 429 && transfer->download->cluster != NULL;
@@ -137,7 +139,8 @@ static GError *try_source(struct transfer *transfer, const char *url)
 /* Returns NULL, or else an error that may pass if any source had such a one. */
 static GError *try_sources(struct transfer *transfer)
 {
-    g_autoptr(GError) kept = g_error_new_literal(BROOD_ERROR, ERROR_INVALID, "nobody has it");
+    g_autoptr(GError) kept =
+        g_error_new_literal(BROOD_ERROR, ERROR_INVALID, "no source is available");
     for (char *const *url = transfer->download->urls; *url != NULL; url++) {
         g_autoptr(GError) error = try_source(transfer, *url);
         if (error == NULL || (!error_is(error, ERROR_AGAIN) && !error_is(error, ERROR_INVALID)))

@@ -38,7 +38,8 @@ static bool read_all(struct summed_file *file)
 struct summed_file *summed_file_open(const char *path, int flags, GError **error)
 {
     struct summed_file *file = g_new0(struct summed_file, 1);
-    if (gnutls_hash_init(&file->hash, GNUTLS_DIG_SHA256) != 0) g_error("GnuTLS has no SHA-256");
+    if (gnutls_hash_init(&file->hash, GNUTLS_DIG_SHA256) != 0)
+        g_error("GnuTLS does not support SHA-256");
     file->path = g_strdup(path);
     file->descriptor = open(path, flags | O_APPEND | O_CLOEXEC, 0600);
     if (file->descriptor >= 0 && read_all(file)) return file;
@@ -86,7 +87,7 @@ bool summed_file_reset(struct summed_file *file, GError **error)
     uint8_t digest[DIGEST_BYTES];
     gnutls_hash_output(file->hash, digest); /* which also resets it */
     file->size = file->flushed = 0;
-    return ftruncate(file->descriptor, 0) == 0 || fail_errno(error, "empty", file->path);
+    return ftruncate(file->descriptor, 0) == 0 || fail_errno(error, "truncate", file->path);
 }
 
 bool summed_file_sync(struct summed_file *file, GError **error)

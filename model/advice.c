@@ -9,8 +9,8 @@ char *advice_describe_mixed_service(const Brood__Service *service)
             "mixed revisions: %u of %u replicas do not have revision %" G_GUINT64_FORMAT,
             service->outdated, service->replicas, service->revision);
     }
-    return g_strdup_printf("surplus replicas: it has %u and should have %u", service->replicas,
-                           service->count);
+    return g_strdup_printf("surplus replicas: the service has %u and should have %u",
+                           service->replicas, service->count);
 }
 
 char *advice_for_mixed_service(const Brood__Service *service)

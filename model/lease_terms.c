@@ -96,14 +96,15 @@ bool witness_check(const Brood__Witness *witness, const char *path, struct fault
 static bool set_check(const Brood__WitnessSet *set, const char *path, struct fault *fault)
 {
     if (witness_set_size(set) > LIMIT_WITNESSES) {
-        return fault_set(fault, FAULT_INVALID, path, "a set has at most %d witnesses",
+        return fault_set(fault, FAULT_INVALID, path, "a witness set must not exceed %d members",
                          LIMIT_WITNESSES);
     }
     for (size_t i = 0; i < witness_set_size(set); i++) {
         const Brood__Witness *witness = set->members[i];
         if (witness->name == NULL || !name_is_valid(witness->name) ||
             (i > 0 && strcmp(set->members[i - 1]->name, witness->name) >= 0))
-            return fault_set(fault, FAULT_INVALID, path, "witnesses must be sorted by valid names");
+            return fault_set(fault, FAULT_INVALID, path,
+                             "witnesses must have valid, unique names and be sorted by name");
         if (!witness_check(witness, path, fault)) return false;
     }
     return true;

@@ -15,10 +15,10 @@ static bool check_value(const ProtobufCFieldDescriptor *field, const void *value
     }
     if (field->type == PROTOBUF_C_TYPE_ENUM &&
         protobuf_c_enum_descriptor_get_value(field->descriptor, *(const int *)value) == NULL) {
-        return json_path_refuse(path, fault, "%d is not known here", *(const int *)value);
+        return json_path_refuse(path, fault, "unknown enum value %d", *(const int *)value);
     }
     if (field->type == PROTOBUF_C_TYPE_STRING && *(const char *const *)value == NULL)
-        return json_path_refuse(path, fault, "a name is missing");
+        return json_path_refuse(path, fault, "a name is required");
     return true;
 }
 

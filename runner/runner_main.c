@@ -464,6 +464,12 @@ static _Noreturn void exit_with_error(int code, const char *why)
     _exit(code);
 }
 
+static _Noreturn void exit_with_errno(int code, const char *operation)
+{
+    fprintf(stderr, RUNNER_PROGRAM ": cannot %s: %s\n", operation, g_strerror(errno));
+    _exit(code);
+}
+
 /* Does what a runner that was killed has left undone. The agent reads a failure from stderr. */
 static _Noreturn void clean_up_late(struct runner *runner)
 {
@@ -498,7 +504,7 @@ static _Noreturn void supervise_check(struct runner *runner)
 {
     pid_t self = getpid();
     if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0 || (runner->main.pid = fork()) < 0)
-        exit_with_error(RUNNER_EXIT_NOT_EXECUTED, g_strerror(errno));
+        exit_with_errno(RUNNER_EXIT_NOT_EXECUTED, "start the check command");
     if (runner->main.pid == 0) become_check(&runner->context, self);
     runner->has_children = true;
     while (runner->main.pid > 0 && !runner->kill)
@@ -523,12 +529,13 @@ int main(void)
     const Brood__RunnerOrder *order = read_order();
     if (order == NULL)
         exit_with_error(EXIT_FAILURE, "this program must be started by the brood agent");
-    if (!runner_open(&runner, order)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
+    if (!runner_open(&runner, order))
+        exit_with_errno(EXIT_FAILURE, "set up signal handling and output pipes");
     if (order->has_check_of && !order->weak) become_check(&runner.context, getppid());
-    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_error(EXIT_FAILURE, g_strerror(errno));
+    if (prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) exit_with_errno(EXIT_FAILURE, "become a subreaper");
     if (order->has_check_of) supervise_check(&runner);
     if (order->cleanup_only) clean_up_late(&runner);
-    if (!runner_connect(&runner)) exit_with_error(EXIT_FAILURE, g_strerror(errno));
+    if (!runner_connect(&runner)) exit_with_errno(EXIT_FAILURE, "set up the notification sockets");
     bool started = start(&runner);
     if (started) serve(&runner);
     bool is_stopped = !is_wanted(&runner);

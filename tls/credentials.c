@@ -54,7 +54,7 @@ static bool make_copy(struct tls_file *file, GError **error)
         file->copy_path = g_strdup_printf("/proc/self/fd/%s%d", slashes, file->copy_fd);
         if (new_file_write_all(file->copy_fd, file->pem.data, file->pem.size)) return true;
     }
-    return error_set(error, ERROR_FAILED, "copy the certificates into memory: %s",
+    return error_set(error, ERROR_FAILED, "cannot copy the certificates into memory: %s",
                      g_strerror(errno));
 }
 
@@ -75,14 +75,16 @@ static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *f
     if (files->role == TLS_NOBODY) return true;
     if (!tls_certificate_is_for(certificate, files->role, files->name)) {
         g_autofree char *wanted = tls_identity_dns_name(files->role, files->name);
-        return error_set(error, ERROR_FAILED, "has a certificate that is not for its %s (%s)",
-                         files->role == TLS_SERVER ? "id" : "name alone", wanted);
+        return error_set(error, ERROR_FAILED, "has a certificate that does not match its %s (%s)",
+                         files->role == TLS_SERVER ? "id" : "name, or contains additional names",
+                         wanted);
     }
     return files->address == NULL || !address_split(files->address, host, port) ||
            gnutls_x509_crt_check_hostname(certificate, host) != 0 ||
-           error_set(error, ERROR_FAILED,
-                     "has a certificate that is not for its address (brood tls cert --host %s)",
-                     host);
+           error_set(
+               error, ERROR_FAILED,
+               "has a certificate that does not match its address (run 'brood tls cert --host %s')",
+               host);
 }
 
 /* Runs both ends of a handshake in turn. Returns a GnuTLS code. */
@@ -119,20 +121,19 @@ static bool check_handshake(const struct tls_credentials *credentials,
     int sockets[2];
     if (gnutls_x509_crt_get_key_usage(certificate, &usage, NULL) >= 0 &&
         (usage & GNUTLS_KEY_DIGITAL_SIGNATURE) == 0) {
-        return error_set(
-            error, ERROR_FAILED,
-            "has a certificate that may not sign: its keyUsage lacks digitalSignature");
+        return error_set(error, ERROR_FAILED,
+                         "has a certificate that cannot be used for signing: its keyUsage lacks "
+                         "digitalSignature");
     }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, sockets) != 0)
         return error_set(error, ERROR_FAILED, "cannot test its certificate: %s", g_strerror(errno));
     int code = run_handshake(credentials, sockets);
     close(sockets[0]);
     close(sockets[1]);
-    return code == 0 ||
-           error_set(error, ERROR_FAILED,
-                     "has a certificate with which a TLS handshake fails, perhaps for its type of "
-                     "key: %s",
-                     gnutls_strerror(code));
+    return code == 0 || error_set(error, ERROR_FAILED,
+                                  "has a certificate with which a TLS handshake fails, possibly "
+                                  "because of its key type: %s",
+                                  gnutls_strerror(code));
 }
 
 static bool fail_mismatch(const struct tls_files *files, gnutls_x509_privkey_t key,
@@ -164,7 +165,7 @@ static bool load_chain(struct tls_credentials *into, const struct tls_files *fil
     if (code == GNUTLS_E_CERTIFICATE_KEY_MISMATCH)
         return fail_mismatch(files, key, chain, count, error);
     if (code < 0) {
-        return error_set(error, ERROR_FAILED, "'%s' holds no key that can be used: %s", files->key,
+        return error_set(error, ERROR_FAILED, "'%s' contains no usable private key: %s", files->key,
                          gnutls_strerror(code));
     }
     into->names = tls_certificate_names(chain[0]);
@@ -173,7 +174,7 @@ static bool load_chain(struct tls_credentials *into, const struct tls_files *fil
         check_handshake(into, chain[0], error)) {
         return true;
     }
-    g_prefix_error(error, "with '%s' and '%s' others would refuse this process: it ",
+    g_prefix_error(error, "cannot use certificate '%s' with CA file '%s': this process ",
                    files->certificate, files->authority);
     return false;
 }
@@ -188,12 +189,12 @@ static bool load_certificate(struct tls_credentials *into, const struct tls_file
     int code = gnutls_x509_crt_list_import2(&chain, &count, &into->certificate.pem,
                                             GNUTLS_X509_FMT_PEM, 0);
     if (code < 0) {
-        return error_set(error, ERROR_FAILED, "'%s' holds no certificate that can be used: %s",
+        return error_set(error, ERROR_FAILED, "'%s' contains no usable certificate: %s",
                          files->certificate, gnutls_strerror(code));
     }
     bool good = count <= TLS_CHAIN_MAX
                     ? load_chain(into, files, chain, count, error)
-                    : error_set(error, ERROR_FAILED, "'%s' holds more than %d certificates",
+                    : error_set(error, ERROR_FAILED, "'%s' contains more than %d certificates",
                                 files->certificate, TLS_CHAIN_MAX);
     for (unsigned i = 0; i < count; i++)
         gnutls_x509_crt_deinit(chain[i]);
@@ -210,12 +211,12 @@ static bool load(struct tls_credentials *into, const struct tls_files *files, GE
         gnutls_priority_init2(&into->priority,
                               "-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-RSA:-MAC-ALL:+AEAD", NULL,
                               GNUTLS_PRIORITY_INIT_DEF_APPEND) < 0) {
-        return error_set(error, ERROR_FAILED, "GnuTLS cannot be prepared for TLS 1.2 or later");
+        return error_set(error, ERROR_FAILED, "cannot initialize GnuTLS for TLS 1.2 or later");
     }
     int count = gnutls_certificate_set_x509_trust_mem(into->loaded, &into->authority.pem,
                                                       GNUTLS_X509_FMT_PEM);
     if (count <= 0) {
-        return error_set(error, ERROR_FAILED, "'%s' holds no authority that can be used: %s",
+        return error_set(error, ERROR_FAILED, "'%s' contains no usable CA certificate: %s",
                          files->authority,
                          gnutls_strerror(count == 0 ? GNUTLS_E_NO_CERTIFICATE_FOUND : count));
     }

@@ -100,7 +100,8 @@ bool tls_issue_certificate(const struct tls_pair *authority, const struct tls_su
     g_autofree char *name = tls_identity_dns_name(subject->role, subject->name);
     time_t now_s = time(NULL), last_s = gnutls_x509_crt_get_expiration_time(authority->certificate);
     if (last_s <= now_s)
-        return error_set(error, ERROR_FAILED, "the authority has expired, or the clock is wrong");
+        return error_set(error, ERROR_FAILED,
+                         "the CA certificate has expired, or the clock is wrong");
     if (!begin(pair, name, MIN(now_s + subject->lifetime_s, last_s), error)) return false;
     gnutls_x509_crt_t made = pair->certificate;
     int code = add_host(made, name);
@@ -151,9 +152,9 @@ bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
     gnutls_x509_crt_t *all = NULL;
     unsigned count = 0;
     if (gnutls_x509_privkey_import2(pair->key, &key, GNUTLS_X509_FMT_PEM, NULL, 0) < 0)
-        return error_set(error, ERROR_FAILED, "'%s' holds no key that can be used", key_file);
+        return error_set(error, ERROR_FAILED, "'%s' contains no usable private key", key_file);
     if (gnutls_x509_crt_list_import2(&all, &count, &certificates, GNUTLS_X509_FMT_PEM, 0) < 0)
-        return error_set(error, ERROR_FAILED, "'%s' holds no certificate that can be used",
+        return error_set(error, ERROR_FAILED, "'%s' contains no usable certificate",
                          certificate_file);
     for (unsigned i = 0; i < count; i++)
         if (pair->certificate == NULL && is_authority_of(all[i], pair->key))
@@ -161,8 +162,9 @@ bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
         else gnutls_x509_crt_deinit(all[i]);
     gnutls_free(all);
     return pair->certificate != NULL ||
-           error_set(error, ERROR_FAILED, "the key in '%s' belongs to no authority in '%s'",
-                     key_file, certificate_file);
+           error_set(error, ERROR_FAILED,
+                     "the key in '%s' does not match any CA certificate in '%s'", key_file,
+                     certificate_file);
 }
 
 static bool write_public(const char *path, const gnutls_datum_t *pem, GError **error)

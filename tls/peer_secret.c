@@ -7,7 +7,7 @@ static bool is_private(const char *path, GError **error)
 {
     if (!small_file_is_public(path)) return true;
     return error_set(error, ERROR_INVALID,
-                     "every user may use '%s': take their rights away (chmod o-rwx)", path);
+                     "'%s' is accessible to all users: restrict it with 'chmod o-rwx'", path);
 }
 
 GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error)
@@ -27,8 +27,8 @@ GPtrArray *peer_secrets_parse(const char *text, size_t size, GError **error)
     }
     if (fits && secrets->len > 0) return g_steal_pointer(&secrets);
     error_set(error, ERROR_INVALID,
-              "each of its lines must be a secret of %d bytes or more, and all together have no "
-              "more than %d (try: openssl rand -hex 32)",
+              "each line must be a secret of at least %d bytes, and the file must not exceed %d "
+              "bytes (try: openssl rand -hex 32)",
               PEER_SECRET_MIN, PEER_SECRET_MAX);
     return NULL;
 }
@@ -52,8 +52,9 @@ GPtrArray *peer_secrets_read(const char *path, GPtrArray *former, GError **error
     if (secrets != NULL) {
         if (former != NULL && are_same(secrets, former)) return g_ptr_array_ref(former);
         if (former == NULL || ends_line) return g_steal_pointer(&secrets);
-        error_set(error, ERROR_INVALID, "its last line has no newline: it may be half written");
+        error_set(error, ERROR_INVALID,
+                  "the last line has no newline, so the file may be incomplete");
     }
-    g_prefix_error(error, "the cluster's secret in '%s': ", path);
+    g_prefix_error(error, "invalid cluster secret file '%s': ", path);
     return NULL;
 }

@@ -143,7 +143,7 @@ static char *describe_period(gnutls_x509_trust_list_t authorities, gnutls_x509_c
     g_autofree char *from = text_of_time(gnutls_x509_crt_get_activation_time(chain[0]));
     g_autofree char *to = text_of_time(find_expiry(authorities, chain, count));
     g_autofree char *now = text_of_time(time(NULL));
-    return g_strdup_printf("valid from %s to %s, and the clock here says %s", from, to, now);
+    return g_strdup_printf("valid from %s to %s, and the local clock shows %s", from, to, now);
 }
 
 char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_datum_t *encoded,
@@ -176,19 +176,19 @@ static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities
                          gnutls_strerror(code));
     if ((faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0) {
         g_autofree char *period = describe_period(authorities, chain, count);
-        return error_set(error, ERROR_FAILED, "has a certificate, or an authority, that %s: %s",
+        return error_set(error, ERROR_FAILED, "has a certificate or a CA certificate that %s: %s",
                          (faults & GNUTLS_CERT_EXPIRED) != 0 ? "has expired" : "is not valid yet",
                          period);
     }
     if ((faults & GNUTLS_CERT_PURPOSE_MISMATCH) != 0) {
         return error_set(
             error, ERROR_FAILED,
-            "has a certificate for another purpose: all need clientAuth, and a server's must be "
-            "good for both ends of a connection (extendedKeyUsage=serverAuth,clientAuth)");
+            "has a certificate with the wrong key usage: every certificate requires clientAuth, "
+            "and a server's also requires serverAuth (extendedKeyUsage=serverAuth,clientAuth)");
     }
     if ((faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0)
         return error_set(error, ERROR_FAILED,
-                         "has a certificate that no authority in --tls-ca has signed");
+                         "has a certificate that is not signed by a CA in --tls-ca");
     return faults == 0 ||
            error_set(error, ERROR_FAILED, "has a certificate whose signature is not valid");
 }

@@ -62,9 +62,12 @@ enum files_opened files_open(const char *directory, const char *pid_file)
     bool fits = join(data_dir, directory, "") && join(path, directory, "warden.cgroup.new") &&
                 join(path, directory, "lock");
     if (pid_file == NULL) fits = fits && join(pid_path, directory, "warden.pid");
-    else fits = fits && snprintf(pid_path, sizeof pid_path, "%s", pid_file) < PATH_MAX;
     if (!fits) {
         log_error("the path of the data directory is too long");
+        return FILES_FAILED;
+    }
+    if (pid_file != NULL && snprintf(pid_path, sizeof pid_path, "%s", pid_file) >= PATH_MAX) {
+        log_error("the path of the pid file is too long");
         return FILES_FAILED;
     }
     if (mkdir(directory, 0755) != 0 && errno != EEXIST) {

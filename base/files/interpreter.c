@@ -32,7 +32,7 @@ char *interpreter_find_missing(const char *directory, const char *command)
     if (size < 4) return NULL;
     head[size] = '\0';
     if (memcmp(head, "\177ELF", 4) == 0)
-        return g_strdup("needs a loader of programs of its kind, which does not exist");
+        return g_strdup("requires a dynamic loader (ELF interpreter) that does not exist");
     if (head[0] != '#' || head[1] != '!') return NULL;
     char *name = head + 2 + strspn(head + 2, " \t");
     name[strcspn(name, " \t\n")] = '\0';
@@ -40,7 +40,7 @@ char *interpreter_find_missing(const char *directory, const char *command)
     char *end = name + strlen(name) - 1;
     if (*end == '\r') { /* to the kernel that is a part of the name */
         *end = '\0';
-        return g_strdup_printf("has lines that end as on Windows (CR LF): its interpreter would be "
+        return g_strdup_printf("has Windows line endings (CR LF), so its interpreter is read as "
                                "'%.128s\\r', which does not exist",
                                name);
     }

@@ -68,7 +68,7 @@ bool new_file_sync_folder(const char *folder, GError **error)
 {
     int descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (descriptor < 0) return fail_errno(error, "open", folder);
-    bool done = fsync(descriptor) == 0 || fail_errno(error, "store the entries of", folder);
+    bool done = fsync(descriptor) == 0 || fail_errno(error, "sync directory", folder);
     close(descriptor);
     return done;
 }
@@ -76,8 +76,8 @@ bool new_file_sync_folder(const char *folder, GError **error)
 bool new_file_keep(struct new_file *file, GError **error)
 {
     g_autofree char *folder = g_path_get_dirname(file->path);
-    bool kept = fsync(file->descriptor) == 0 || fail_errno(error, "store", file->path);
-    if (kept && rename(file->part, file->path) != 0) kept = fail_errno(error, "make", file->path);
+    bool kept = fsync(file->descriptor) == 0 || fail_errno(error, "sync", file->path);
+    if (kept && rename(file->part, file->path) != 0) kept = fail_errno(error, "create", file->path);
     if (kept) g_clear_pointer(&file->part, g_free); /* there is nothing to remove any more */
     new_file_drop(file);
     return kept && new_file_sync_folder(folder, error);

@@ -20,7 +20,7 @@ bool small_file_replace(const char *path, const void *bytes, size_t size, GError
     errno = ENOSPC; /* what a short write means */
     bool written = write(fd, bytes, size) == (ssize_t)size || fail_errno(error, "write", new_path);
     if (close(fd) != 0 && written) written = fail_errno(error, "write", new_path);
-    if (written && rename(new_path, path) != 0) written = fail_errno(error, "rename to", path);
+    if (written && rename(new_path, path) != 0) written = fail_errno(error, "replace", path);
     if (!written) unlink(new_path); /* on a full disk each byte counts */
     return written;
 }

@@ -244,7 +244,7 @@ void log_start(const char *program)
     char *ring =
         mmap(NULL, LOG_QUEUE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     FILE *stream = fopencookie(NULL, "w", (cookie_io_functions_t){.write = on_stderr_write});
-    if (ring == MAP_FAILED || stream == NULL) g_error("start the log: out of memory");
+    if (ring == MAP_FAILED || stream == NULL) g_error("cannot start the log: out of memory");
     madvise(ring, LOG_QUEUE_BYTES, MADV_NOHUGEPAGE);
     sem_init(&queue.wake, 0, 0);
     queue.format = (struct log_format){program, log_stderr_is_journal()};

@@ -32,16 +32,18 @@ static bool add_key(struct secret_keys *keys, const char *line, size_t number, s
 {
     if (strlen(line) < LINE_SIZE_MIN) {
         return fault_set(fault, FAULT_INVALID, "",
-                         "line %zu is too short for a key: %d random characters are needed", number,
-                         LINE_SIZE_MIN);
+                         "line %zu is too short: a key requires at least %d random characters",
+                         number, LINE_SIZE_MIN);
     }
     if (keys->count == LIMIT_SECRET_KEYS)
-        return fault_set(fault, FAULT_INVALID, "", "it has more than %d keys", LIMIT_SECRET_KEYS);
+        return fault_set(fault, FAULT_INVALID, "", "the file exceeds the limit of %d keys",
+                         LIMIT_SECRET_KEYS);
     struct key *key = &keys->keys[keys->count++];
     gnutls_aead_cipher_hd_t cipher;
     if (gnutls_hash_fast(GNUTLS_DIG_SHA512, line, strlen(line), key->bytes) != 0 ||
         !cipher_open(key, &cipher))
-        return fault_set(fault, FAULT_UNSUPPORTED, "", "GnuTLS does not offer AES-256-SIV here");
+        return fault_set(fault, FAULT_UNSUPPORTED, "",
+                         "the installed GnuTLS does not support AES-256-SIV");
     gnutls_aead_cipher_deinit(cipher);
     g_autofree char *digest =
         g_compute_checksum_for_data(G_CHECKSUM_SHA256, key->bytes, sizeof key->bytes);
@@ -58,7 +60,7 @@ struct secret_keys *secret_keys_new(const char *text, struct fault *fault)
         if (line[0] != '\0' && line[0] != '#' && !add_key(keys, line, i + 1, fault)) return NULL;
     }
     if (keys->count > 0) return g_steal_pointer(&keys);
-    fault_set(fault, FAULT_INVALID, "", "it has no key");
+    fault_set(fault, FAULT_INVALID, "", "the file contains no key");
     return NULL;
 }
 
@@ -87,7 +89,7 @@ static void seal_entry(const struct key *key, Brood__SecretEntry *entry)
     if (!cipher_open(key, &cipher) ||
         gnutls_aead_cipher_encrypt(cipher, nonce, sizeof nonce, entry->key, strlen(entry->key),
                                    SECRET_TAG_BYTES, plain, strlen(plain), sealed, &size) != 0)
-        g_error("seal a secret: out of memory"); /* add_key has tried the cipher */
+        g_error("cannot seal a secret: out of memory"); /* add_key has tried the cipher */
     gnutls_aead_cipher_deinit(cipher);
     secret_set_value(secret, sealed, size);
     secret->sealed_with = g_strdup(key->id);

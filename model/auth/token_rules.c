@@ -18,12 +18,12 @@ bool token_hash(const char *secret, char hash[TOKEN_HASH_SIZE], struct fault *fa
     size_t size = strlen(secret);
     if (size < LIMIT_TOKEN_MIN_BYTES || size > LIMIT_TOKEN_MAX_BYTES) {
         return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                         "a token has %d to %d characters, and this one has %zu",
+                         "invalid token: it must have %d to %d characters, but has %zu",
                          LIMIT_TOKEN_MIN_BYTES, LIMIT_TOKEN_MAX_BYTES, size);
     }
     if (strspn(secret, ALPHANUMERIC "-._~+/=") != size) /* as in RFC 6750 */
         return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                         "a token has only letters, digits and -._~+/=");
+                         "invalid token: it must contain only letters, digits and -._~+/=");
     g_autofree char *sum = g_compute_checksum_for_string(G_CHECKSUM_SHA256, secret, (gssize)size);
     g_strlcpy(hash, sum, TOKEN_HASH_SIZE);
     return true;
@@ -33,7 +33,8 @@ bool token_hash_header(const char *header, char hash[TOKEN_HASH_SIZE], struct fa
 {
     static const char scheme[] = "Bearer ";
     if (g_ascii_strncasecmp(header, scheme, strlen(scheme)) != 0)
-        return fault_set(fault, FAULT_UNAUTHORIZED, "", "Authorization must be 'Bearer TOKEN'");
+        return fault_set(fault, FAULT_UNAUTHORIZED, "",
+                         "the Authorization header must be 'Bearer TOKEN'");
     header += strlen(scheme);
     return token_hash(header + strspn(header, " "), hash, fault);
 }
@@ -55,8 +56,8 @@ bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *
     /* A clock that is set back must not revive what has expired. */
     if (now_ms + CLOCK_SKEW_MS >= token->created_at) return true;
     return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                     "the token '%s' was made %" G_GUINT64_FORMAT
-                     " s in the future: this server's clock is wrong, or the leader's was",
+                     "the token '%s' was created %" G_GUINT64_FORMAT
+                     " s in the future: either this server's clock or the leader's clock is wrong",
                      token->name, (token->created_at - now_ms) / 1000);
 }
 
@@ -113,23 +114,26 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
         return rule_fault(fault, i, "scope",
                           "must be all, supervisor:NAME, group:NAME or prefix:TEXT");
     if (is_single_purpose(rule->right) && strcmp(rule->scope, "all") != 0)
-        return rule_fault(fault, i, "scope", "must be all for the rights metrics and backup");
+        return rule_fault(fault, i, "scope", "must be 'all' if the right is metrics or backup");
     if (!token_rule_takes_users(rule) && rule->n_users > 0)
-        return rule_fault(fault, i, "users", "limits only deploy, and admin for less than all");
+        return rule_fault(
+            fault, i, "users",
+            "is allowed only with the right deploy, or with admin on a scope other than 'all'");
     if (rule->n_users > LIMIT_RULE_USERS)
         return rule_fault(fault, i, "users",
-                          "has at most " G_STRINGIFY(LIMIT_RULE_USERS) " entries");
+                          "must not exceed " G_STRINGIFY(LIMIT_RULE_USERS) " entries");
     for (size_t k = 0; k < rule->n_users; k++)
         if (!user_is_valid(rule->users[k]))
-            return rule_fault(fault, i, "users",
-                              "must be written as a spec's 'user' is, without patterns");
+            return rule_fault(
+                fault, i, "users",
+                "must list users in the form of a spec's 'user' field, without patterns");
     return true;
 }
 
 bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fault)
 {
     if (count > LIMIT_TOKEN_RULES)
-        return fault_set(fault, FAULT_INVALID, "/rules", "a token has at most %d rules",
+        return fault_set(fault, FAULT_INVALID, "/rules", "'rules' must not exceed %d entries",
                          LIMIT_TOKEN_RULES);
     for (size_t i = 0; i < count; i++)
         if (!check_rule(rules[i], i, fault)) return false;
@@ -140,14 +144,15 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
 {
     bool of_user = request->kind == BROOD__TOKEN__KIND__USER;
     int64_t ttl_max_ms = of_user ? LIMIT_TOKEN_TTL_MS : LIMIT_JOIN_TTL_MS;
-    if (request->name == NULL) return fault_set(fault, FAULT_INVALID, "/name", "'name' is missing");
+    if (request->name == NULL)
+        return fault_set(fault, FAULT_INVALID, "/name", "'name' is required");
     if (!name_check(request->name, "/name", fault)) return false;
     if ((unsigned)request->kind > BROOD__TOKEN__KIND__NODE)
         return fault_set(fault, FAULT_INVALID, "/kind", "'kind' must be user or join");
     if (of_user != (request->n_rules > 0))
         return fault_set(fault, FAULT_INVALID, "/rules",
-                         of_user ? "a token needs at least one rule"
-                                 : "a token for a node has no rules");
+                         of_user ? "a token requires at least one rule"
+                                 : "a join or node token cannot have rules");
     if (request->has_ttl_ms && (request->ttl_ms < 1 || request->ttl_ms > ttl_max_ms))
         return fault_set(fault, FAULT_INVALID, "/ttl_ms",
                          "'ttl_ms' must be from 1 to %" G_GINT64_FORMAT, ttl_max_ms);
@@ -256,7 +261,7 @@ bool token_lacks(const Brood__Token *token, Brood__Rule__Right right, const char
                  const char *name, struct fault *fault)
 {
     return fault_set(fault, FAULT_FORBIDDEN, "",
-                     "the token '%s' would need the right '%s' for %s%s%s%s", token->name,
-                     json_enum_name(&brood__rule__right__descriptor, (int)right), what,
+                     "permission denied: the token '%s' lacks the right '%s' for %s%s%s%s",
+                     token->name, json_enum_name(&brood__rule__right__descriptor, (int)right), what,
                      name != NULL ? " '" : "", name != NULL ? name : "", name != NULL ? "'" : "");
 }

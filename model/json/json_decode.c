@@ -40,7 +40,7 @@ void json_sort_entries(ProtobufCMessage **entries, size_t count)
 static bool refuse_kind(const struct json_path *path, struct fault *fault, const char *wanted,
                         const cJSON *item)
 {
-    return json_path_refuse(path, fault, "%s is expected here, not %s", wanted, json_kind(item));
+    return json_path_refuse(path, fault, "must be %s, not %s", wanted, json_kind(item));
 }
 
 static bool decode_integer(const cJSON *item, const struct json_path *path, double min, double max,
@@ -62,9 +62,9 @@ static bool decode_time(const cJSON *item, const struct json_path *path, uint64_
     if (!cJSON_IsString(item))
         return refuse_kind(path, fault, "a time such as \"2026-01-31T12:00:00.000Z\"", item);
     if (!json_parse_time(item->valuestring, value)) {
-        return json_path_refuse(path, fault,
-                                "'%s' is not a time such as \"2026-01-31T12:00:00.000Z\"",
-                                item->valuestring);
+        return json_path_refuse(
+            path, fault, "invalid time '%s': expected a time such as \"2026-01-31T12:00:00.000Z\"",
+            item->valuestring);
     }
     return true;
 }
@@ -84,8 +84,7 @@ static bool refuse_enum(const ProtobufCEnumDescriptor *type, const char *text,
         g_autofree char *name = g_ascii_strdown(type->values[i].name, -1);
         g_string_append_printf(known, "%s%s", i == 0 ? "" : ", ", name);
     }
-    return json_path_refuse(path, fault, "'%.64s' is not known here; allowed: %s", text,
-                            known->str);
+    return json_path_refuse(path, fault, "unknown value '%.64s'; allowed: %s", text, known->str);
 }
 
 static const ProtobufCEnumValue *find_enum_value(const ProtobufCEnumDescriptor *type,
@@ -116,7 +115,7 @@ static bool decode_port(const cJSON *item, const struct json_path *path, void *m
         return true;
     }
     if (!cJSON_IsNumber(item))
-        return refuse_kind(path, fault, "a port's label or its number", item);
+        return refuse_kind(path, fault, "a port label or a port number", item);
     if (!decode_integer(item, path, 1, UINT16_MAX, &number, fault)) return false;
     *(char **)member = g_strdup_printf("%d", (int)number);
     return true;
@@ -139,7 +138,7 @@ static bool decode_secret(const cJSON *item, const struct json_path *path, Brood
     return *secret != NULL ||
            json_path_refuse(
                path, fault,
-               "a secret is a string, null to remove it, or {\"set\": true} to keep it");
+               "a secret must be a string, null to remove it, or {\"set\": true} to keep it");
 }
 
 /* Reads one value into `member`, which is of the field's type. On failure it is left as it was. */
@@ -177,7 +176,7 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
         if (!cJSON_IsNumber(item)) return refuse_kind(path, fault, "a number", item);
         number = item->valuedouble;
         if (!isfinite(number) || (field->type == PROTOBUF_C_TYPE_FLOAT && fabs(number) > 3.4e38))
-            return json_path_refuse(path, fault, "this number is too large");
+            return json_path_refuse(path, fault, "the number is too large");
         if (field->type == PROTOBUF_C_TYPE_FLOAT) *(float *)member = (float)number;
         else *(double *)member = number;
         return true;
@@ -237,7 +236,7 @@ static bool decode_map(const ProtobufCFieldDescriptor *field, const cJSON *objec
     for (size_t i = 1; i < *count; i++) {
         const char *key = json_entry_key(entries[i]);
         if (strcmp(json_entry_key(entries[i - 1]), key) == 0)
-            return json_path_refuse_key(path, key, fault, "the key '%s' is given twice", key);
+            return json_path_refuse_key(path, key, fault, "duplicate key '%s'", key);
     }
     return true;
 }
@@ -253,7 +252,7 @@ static bool refuse_string(const char *text, const struct json_path *path, struct
         if (**word != '\0') cJSON_AddItemToArray(list, cJSON_CreateString(*word));
     if (for_shell) cJSON_AddItemToArray(list, cJSON_CreateString(text));
     char *written = cJSON_PrintUnformatted(list);
-    json_path_refuse(path, fault, "an array is expected here, not a string: write %s", written);
+    json_path_refuse(path, fault, "must be an array, not a string: write %s", written);
     cJSON_free(written);
     cJSON_Delete(list);
     return false;
@@ -305,9 +304,9 @@ static bool refuse_unknown(const ProtobufCMessageDescriptor *type, const struct 
     for (; besides != NULL && *besides != NULL; besides++)
         nearest_consider(&nearest, *besides);
     if (nearest.known == NULL)
-        return json_path_refuse_key(path, key, fault, "there is no field '%.64s' here", key);
-    return json_path_refuse_key(
-        path, key, fault, "there is no field '%.64s' here; did you mean '%s'?", key, nearest.known);
+        return json_path_refuse_key(path, key, fault, "unknown field '%.64s'", key);
+    return json_path_refuse_key(path, key, fault, "unknown field '%.64s'; did you mean '%s'?", key,
+                                nearest.known);
 }
 
 /* Fields come mostly in the schema's order, so the one after the last found is tried first. */
@@ -347,7 +346,7 @@ static bool decode_fields(const cJSON *object, const struct json_path *path,
         guess = position + 1;
         if (cJSON_IsNull(item)) continue;
         if (seen & (UINT64_C(1) << position))
-            return json_path_refuse(&step, fault, "the key '%s' is given twice", field->name);
+            return json_path_refuse(&step, fault, "duplicate key '%s'", field->name);
         seen |= UINT64_C(1) << position;
         if (!decode_field(field, item, &step, message, fault)) return false;
     }
@@ -355,8 +354,7 @@ static bool decode_fields(const cJSON *object, const struct json_path *path,
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         if (field->label == PROTOBUF_C_LABEL_REQUIRED && !(seen & (UINT64_C(1) << i)) &&
             !json_field_hidden(field)) {
-            return json_path_refuse_key(path, field->name, fault, "the field '%s' is missing",
-                                        field->name);
+            return json_path_refuse_key(path, field->name, fault, "'%s' is required", field->name);
         }
     }
     return true;

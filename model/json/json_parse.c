@@ -28,7 +28,7 @@ static bool refuse_at(const char *text, size_t position, struct fault *fault, co
             column++;
         }
     }
-    return fault_set(fault, FAULT_INVALID, "", "this is not JSON: %s (line %zu, column %zu)", what,
+    return fault_set(fault, FAULT_INVALID, "", "invalid JSON: %s (line %zu, column %zu)", what,
                      line, column);
 }
 
@@ -73,11 +73,11 @@ static bool scan_string(struct scan *scan)
             const char *at = scan->text + scan->position;
             gunichar character =
                 g_utf8_get_char_validated(at, (gssize)(scan->size - scan->position));
-            if ((gint32)character < 0) return scan_refuse(scan, "the text is not UTF-8");
+            if ((gint32)character < 0) return scan_refuse(scan, "invalid UTF-8");
             scan->position += (size_t)(g_utf8_next_char(at) - at);
         }
     }
-    return scan_refuse(scan, "a string is not closed");
+    return scan_refuse(scan, "unterminated string");
 }
 
 static size_t scan_digits(struct scan *scan)
@@ -94,16 +94,16 @@ static bool scan_number(struct scan *scan)
     if (scan_peek(scan) == '-') scan->position++;
     bool zero = scan_peek(scan) == '0';
     size_t digits = scan_digits(scan);
-    if (digits == 0) return scan_refuse(scan, "a number needs a digit here");
+    if (digits == 0) return scan_refuse(scan, "expected a digit");
     if (zero && digits > 1) return scan_refuse(scan, "a number cannot begin with 0");
     if (scan_peek(scan) == '.') {
         scan->position++;
-        if (scan_digits(scan) == 0) return scan_refuse(scan, "a number needs a digit here");
+        if (scan_digits(scan) == 0) return scan_refuse(scan, "expected a digit");
     }
     if (scan_peek(scan) == 'e' || scan_peek(scan) == 'E') {
         scan->position++;
         if (scan_peek(scan) == '+' || scan_peek(scan) == '-') scan->position++;
-        if (scan_digits(scan) == 0) return scan_refuse(scan, "a number needs a digit here");
+        if (scan_digits(scan) == 0) return scan_refuse(scan, "expected a digit");
     }
     if (scan->position - start > NUMBER_SIZE_MAX) return scan_refuse(scan, "a number is too long");
     return true;
@@ -124,7 +124,7 @@ static bool scan_all(struct scan *scan)
             break;
         case '}':
         case ']':
-            if (scan->depth == 0) return scan_refuse(scan, "a bracket was not opened");
+            if (scan->depth == 0) return scan_refuse(scan, "unmatched closing bracket");
             scan->depth--;
             scan->position++;
             break;
@@ -134,14 +134,14 @@ static bool scan_all(struct scan *scan)
         case '\n':
         case ':':
         case ',': scan->position++; break;
-        case '\0': return scan_refuse(scan, "a byte of value 0");
+        case '\0': return scan_refuse(scan, "unexpected NUL byte");
         default:
             if (c == '-' || g_ascii_isdigit(c)) {
                 if (!scan_number(scan)) return false;
             } else if (g_ascii_islower(c)) {
                 scan->position++; /* true, false and null are left to cJSON */
             } else {
-                return scan_refuse(scan, "a character that does not belong here");
+                return scan_refuse(scan, "unexpected character");
             }
         }
     }
@@ -152,7 +152,7 @@ static bool walk(const cJSON *item, const struct json_path *path, struct fault *
 
 static bool refuse_repeated(const struct json_path *path, const char *key, struct fault *fault)
 {
-    return json_path_refuse_key(path, key, fault, "the key '%s' is given twice", key);
+    return json_path_refuse_key(path, key, fault, "duplicate key '%s'", key);
 }
 
 static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
@@ -181,7 +181,7 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
 static bool walk(const cJSON *item, const struct json_path *path, struct fault *fault)
 {
     if (cJSON_IsNumber(item) && !isfinite(item->valuedouble))
-        return json_path_refuse(path, fault, "this number is too large");
+        return json_path_refuse(path, fault, "the number is too large");
     if (item->child == NULL) return true;
     bool is_object = cJSON_IsObject(item);
     if (is_object && !check_keys(item, path, fault)) return false;
@@ -213,7 +213,7 @@ cJSON *json_parse(const char *text, size_t size, struct fault *fault)
 cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, struct fault *fault)
 {
     if (skip_white_space(text, 0, size) == size) {
-        fault_set(fault, FAULT_INVALID, "", "a JSON document is expected, but nothing was sent");
+        fault_set(fault, FAULT_INVALID, "", "expected a JSON document, but the input is empty");
         return NULL;
     }
     struct scan scan = {.text = text, .size = size, .depth_max = depth_max, .fault = fault};
@@ -223,13 +223,12 @@ cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, stru
     size_t position = end != NULL ? (size_t)(end - text) : 0;
     if (tree == NULL) {
         refuse_at(text, MIN(position, size), fault,
-                  scan.depth > 0 ? "it ends too early, or something is wrong here"
-                                 : "something is wrong here");
+                  scan.depth > 0 ? "syntax error or unexpected end of input" : "syntax error");
         return NULL;
     }
     position = skip_white_space(text, position, size);
     if (position < size) {
-        refuse_at(text, position, fault, "more follows after the document");
+        refuse_at(text, position, fault, "unexpected data after the document");
         cJSON_Delete(tree);
         return NULL;
     }

@@ -90,7 +90,7 @@ static cJSON *scalar_read(struct reader *reader, const yaml_node_t *node)
 {
     const char *text = (const char *)node->data.scalar.value;
     if (strlen(text) != node->data.scalar.length)
-        return refuse(reader, node, "a text contains a zero byte");
+        return refuse(reader, node, "a string contains a NUL byte");
     reader->bytes += node->data.scalar.length;
     if (node->data.scalar.style != YAML_PLAIN_SCALAR_STYLE) return cJSON_CreateString(text);
     return reader->plain != NULL ? reader->plain(text, reader->data) : scalar_from_plain(text);
@@ -136,10 +136,10 @@ static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsig
         const yaml_node_t *key = yaml_document_get_node(reader->document, pair->key);
         const char *name =
             key->type == YAML_SCALAR_NODE ? (const char *)key->data.scalar.value : NULL;
-        const char *wrong = name == NULL ? "a key is not a text"
+        const char *wrong = name == NULL ? "a key must be a string"
                             : !reader->merges && strcmp(name, "<<") == 0
-                                ? "merge keys (<<) are not understood here"
-                            : !g_hash_table_add(seen, (gpointer)name) ? "a key is there twice"
+                                ? "merge keys (<<) are not supported"
+                            : !g_hash_table_add(seen, (gpointer)name) ? "duplicate key"
                                                                       : NULL;
         cJSON *value =
             wrong == NULL ? node_read(reader, pair->value, depth + 1) : refuse(reader, key, wrong);
@@ -163,16 +163,16 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth)
                             : node->type == YAML_SEQUENCE_NODE ? YAML_SEQ_TAG
                                                                : YAML_MAP_TAG;
     if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0)
-        return refuse(reader, node, "tags are not understood here");
+        return refuse(reader, node, "tags are not supported");
     if (++reader->nodes > reader->size + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
-        return refuse(reader, node, "too large");
+        return refuse(reader, node, "the document is too large after expanding aliases");
     switch (node->type) {
     case YAML_SCALAR_NODE: return scalar_read(reader, node);
     case YAML_SEQUENCE_NODE: return sequence_read(reader, node, depth);
     case YAML_MAPPING_NODE: return mapping_read(reader, node, depth);
     case YAML_NO_NODE: break;
     }
-    return refuse(reader, node, "not understood");
+    return refuse(reader, node, "unsupported YAML node");
 }
 
 static bool is_empty(yaml_document_t *document)
@@ -190,7 +190,7 @@ static bool check_events(const char *text, const struct reader *reader)
     yaml_event_t event;
     const char *wrong = NULL;
     int depth = 0;
-    if (!yaml_parser_initialize(&parser)) g_error("start the YAML parser: no memory");
+    if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, reader->size);
     while (wrong == NULL && yaml_parser_parse(&parser, &event) && event.type != YAML_NO_EVENT) {
         depth += event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT;
@@ -198,7 +198,7 @@ static bool check_events(const char *text, const struct reader *reader)
         if (depth > DEPTH_MAX) wrong = "nested too deeply";
         if (reader->plain != NULL && event.type == YAML_SCALAR_EVENT &&
             event.data.scalar.tag != NULL)
-            wrong = "tags are not understood here";
+            wrong = "tags are not supported";
         if (wrong != NULL) {
             error_set(reader->error, ERROR_INVALID, "line %zu: %s", event.start_mark.line + 1,
                       wrong);
@@ -215,7 +215,7 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
     reader.size = size;
     if (!check_events(text, &reader)) return NULL;
     yaml_parser_t parser;
-    if (!yaml_parser_initialize(&parser)) g_error("start the YAML parser: no memory");
+    if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
     cJSON *documents = cJSON_CreateArray();
     bool more = true;
@@ -223,7 +223,7 @@ static cJSON *parse(const char *text, size_t size, struct reader reader)
         yaml_document_t document;
         if (!yaml_parser_load(&parser, &document)) {
             error_set(error, ERROR_INVALID, "line %zu: %s", parser.problem_mark.line + 1,
-                      parser.problem == NULL ? "not YAML" : parser.problem);
+                      parser.problem == NULL ? "invalid YAML" : parser.problem);
             goto fail;
         }
         more = yaml_document_get_root_node(&document) != NULL;
@@ -333,12 +333,12 @@ char *yaml_write(const cJSON *value)
     GString *text = g_string_new(NULL);
     bool good = yaml_emitter_initialize(&emitter) &&
                 yaml_document_initialize(&document, NULL, NULL, NULL, 0, 1);
-    if (!good) g_error("write YAML: no memory");
+    if (!good) g_error("cannot write YAML: out of memory");
     yaml_emitter_set_output(&emitter, append, text);
     yaml_emitter_set_unicode(&emitter, 1);
     yaml_emitter_set_width(&emitter, -1);
     add_value(&document, value);
-    if (!yaml_emitter_dump(&emitter, &document)) g_error("write YAML: %s", emitter.problem);
+    if (!yaml_emitter_dump(&emitter, &document)) g_error("cannot write YAML: %s", emitter.problem);
     yaml_emitter_delete(&emitter);
     return g_string_free(text, FALSE);
 }

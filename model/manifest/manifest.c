@@ -53,10 +53,9 @@ static bool refuse_unknown(const char *key, const struct json_path *path, struct
     for (size_t i = 0; own_keys[i] != NULL; i++)
         nearest_consider(&nearest, own_keys[i]);
     if (nearest.known == NULL)
-        return json_path_refuse_key(path, key, fault, "there is no field '%.64s' in a manifest",
-                                    key);
+        return json_path_refuse_key(path, key, fault, "unknown field '%.64s' in the manifest", key);
     return json_path_refuse_key(path, key, fault,
-                                "there is no field '%.64s' in a manifest; did you mean '%s'?", key,
+                                "unknown field '%.64s' in the manifest; did you mean '%s'?", key,
                                 nearest.known);
 }
 
@@ -69,7 +68,8 @@ static const cJSON *member(const cJSON *object, const char *key)
 static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
 {
     if (!cJSON_IsObject(object))
-        return json_path_refuse(path, fault, "a manifest is an object, not %s", json_kind(object));
+        return json_path_refuse(path, fault, "a manifest must be an object, not %s",
+                                json_kind(object));
     for (const cJSON *item = object->child; item != NULL; item = item->next)
         if (!g_strv_contains(own_keys, item->string) && !is_of(parts[0], item->string) &&
             !is_of(parts[1], item->string))
@@ -82,8 +82,8 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
     const cJSON *name = member(object, "supervisor");
     if (name != NULL) {
         if (!cJSON_IsString(name)) {
-            return fault_set(fault, FAULT_INVALID, "/supervisor",
-                             "a string is expected here, not %s", json_kind(name));
+            return fault_set(fault, FAULT_INVALID, "/supervisor", "must be a string, not %s",
+                             json_kind(name));
         }
         if (!name_check(name->valuestring, "/supervisor", fault)) return false;
         manifest->supervisor = g_strdup(name->valuestring);
@@ -97,8 +97,9 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
     if (decoded == NULL) return false;
     manifest->supervisor_spec = (Brood__SupervisorSpec *)decoded;
     if (name == NULL) {
-        return fault_set(fault, FAULT_INVALID, "/supervisor",
-                         "strategy and limits belong to a supervisor: name it");
+        return fault_set(
+            fault, FAULT_INVALID, "/supervisor",
+            "'supervisor' is required when the manifest sets a strategy or supervisor limits");
     }
     manifest->supervisor_spec->name = g_strdup(manifest->supervisor);
     return supervisor_check(manifest->supervisor_spec, "", fault);
@@ -118,7 +119,7 @@ static bool read_flag(const cJSON *object, const char *key, bool *flag, struct f
     const cJSON *item = member(object, key);
     g_autofree char *field = g_strconcat("/", key, NULL);
     if (item != NULL && !cJSON_IsBool(item)) {
-        return fault_set(fault, FAULT_INVALID, field, "true or false is expected here, not %s",
+        return fault_set(fault, FAULT_INVALID, field, "must be true or false, not %s",
                          json_kind(item));
     }
     *flag = cJSON_IsTrue(item);
@@ -132,9 +133,9 @@ static bool read_flags(const cJSON *object, struct manifest *manifest, struct fa
         return false;
     }
     if (manifest->prune && manifest->supervisor == NULL && manifest->release->owner == NULL) {
-        return fault_set(fault, FAULT_INVALID, "/prune",
-                         "prune removes the supervisor's children that the manifest leaves out: "
-                         "name the supervisor, or an owner");
+        return fault_set(
+            fault, FAULT_INVALID, "/prune",
+            "'prune' requires 'supervisor' or 'owner', to select the children that it may delete");
     }
     return true;
 }
@@ -147,7 +148,7 @@ static bool read_count(const cJSON *object, const struct json_path *path,
     if (item == NULL) {
         return spec->service == NULL ||
                json_path_refuse_key(path, "service", fault,
-                                    "this field is set by the servers; 'count' makes a service");
+                                    "'service' is read-only; use 'count' to create a service");
     }
     entry->is_service = true;
     if (g_strcmp0(cJSON_GetStringValue(item), COUNT_PER_NODE_TEXT) == 0) {
@@ -155,17 +156,16 @@ static bool read_count(const cJSON *object, const struct json_path *path,
         if (spec->placement != NULL && spec->placement->same_node_as != NULL)
             return json_path_refuse_key(
                 path, "placement", fault,
-                "a service with a replica on each node cannot have same_node_as");
+                "'count: per_node' and 'same_node_as' cannot be used together");
         return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
-               json_path_refuse_key(path, "restart", fault,
-                                    "a service with a replica on each node must be permanent");
+               json_path_refuse_key(path, "restart", fault, "a per-node service must be permanent");
     }
     double number = cJSON_IsNumber(item) ? item->valuedouble : -1;
     if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
-        return json_path_refuse_key(path, "count", fault,
-                                    "a whole number between 0 and %d, or '" COUNT_PER_NODE_TEXT
-                                    "', is expected here",
-                                    LIMIT_MANIFEST_CHILDREN);
+        return json_path_refuse_key(
+            path, "count", fault,
+            "'count' must be a whole number between 0 and %d, or '" COUNT_PER_NODE_TEXT "'",
+            LIMIT_MANIFEST_CHILDREN);
     }
     entry->count = (int32_t)number;
     return true;
@@ -179,8 +179,8 @@ static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
     if (member(object, "supervisor") != NULL &&
         strcmp(spec->supervisor, manifest->supervisor) != 0) {
         return json_path_refuse_key(path, "supervisor", fault,
-                                    "the manifest is for the supervisor '%s': a child of another "
-                                    "one needs a manifest of its own",
+                                    "the manifest is for the supervisor '%s': put children of "
+                                    "other supervisors in a separate manifest",
                                     manifest->supervisor);
     }
     if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
@@ -193,7 +193,8 @@ static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct j
 {
     if (spec->owner == NULL) spec->owner = g_strdup(owner);
     if (owner == NULL || strcmp(spec->owner, owner) == 0) return true;
-    return json_path_refuse_key(path, "owner", fault, "the owner of the manifest is '%s'", owner);
+    return json_path_refuse_key(path, "owner", fault,
+                                "'owner' must match the owner of the manifest, '%s'", owner);
 }
 
 static bool refuse_twin(const struct reading *reading, const char *name, size_t first,
@@ -202,7 +203,7 @@ static bool refuse_twin(const struct reading *reading, const char *name, size_t 
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, MAX(first, second));
     return json_path_refuse_key(&path, "name", reading->fault,
-                                "the name '%s' is also that of /children/%zu", name,
+                                "the name '%s' is already used by /children/%zu", name,
                                 MIN(first, second));
 }
 
@@ -227,15 +228,13 @@ static bool check_service_name(const struct manifest_entry *entry, const struct 
 {
     if (entry->count == COUNT_PER_NODE && strlen(entry->spec->name) > PER_NODE_NAME_SIZE)
         return json_path_refuse_key(path, "name", fault,
-                                    "the name of a service with a replica on each node may have %d "
-                                    "characters",
+                                    "the name of a per-node service must not exceed %d characters",
                                     PER_NODE_NAME_SIZE);
     g_autofree char *last = entry_longest_name(entry);
     return name_is_valid(last) ||
            json_path_refuse_key(path, "name", fault,
-                                "with its number the name '%s' is too long: %d characters are "
-                                "allowed",
-                                last, LIMIT_NAME_SIZE);
+                                "the replica name '%s' exceeds the limit of %d characters", last,
+                                LIMIT_NAME_SIZE);
 }
 
 static bool read_child(struct reading *reading, const cJSON *object, size_t position)
@@ -243,6 +242,12 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     struct fault *fault = reading->fault;
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, position);
+    /* A file with a single child has no top level of its own, so this mistake is common. */
+    if (json_member(object, "update") != NULL) {
+        return json_path_refuse_key(&path, "update", fault,
+                                    "'update' is a field of the manifest, not of a child: list the "
+                                    "child under 'children:', and put 'update' beside 'children'");
+    }
     Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
         &brood__child_spec__descriptor, object, &path, entry_keys, fault);
     if (spec == NULL) return false;
@@ -258,7 +263,8 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     }
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
-                                    "a job with a schedule runs once in the cluster");
+                                    "'count' and 'schedule' cannot be used together: a scheduled "
+                                    "job runs once in the cluster");
     /* Only its record keeps the next apply from running a finished job again. */
     spec->has_retain_ms = false;
     spec->retain_ms = 0;
@@ -267,7 +273,8 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
     reading->total += (size_t)MAX(entry.count, 1);
     if (reading->total > LIMIT_MANIFEST_CHILDREN) {
-        return fault_set(fault, FAULT_LIMIT, "/children", "a manifest may have %d children",
+        return fault_set(fault, FAULT_LIMIT, "/children",
+                         "the manifest exceeds the limit of %d children, including replicas",
                          LIMIT_MANIFEST_CHILDREN);
     }
     size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, spec->name));
@@ -280,13 +287,11 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
 static bool read_children(struct reading *reading, const cJSON *object)
 {
     const cJSON *children = member(object, "children");
-    if (children == NULL) {
-        return fault_set(reading->fault, FAULT_INVALID, "/children",
-                         "the field 'children' is missing");
-    }
+    if (children == NULL)
+        return fault_set(reading->fault, FAULT_INVALID, "/children", "'children' is required");
     if (!cJSON_IsArray(children)) {
-        return fault_set(reading->fault, FAULT_INVALID, "/children",
-                         "an array is expected here, not %s", json_kind(children));
+        return fault_set(reading->fault, FAULT_INVALID, "/children", "must be an array, not %s",
+                         json_kind(children));
     }
     size_t position = 0;
     for (const cJSON *child = children->child; child != NULL; child = child->next)
@@ -294,7 +299,7 @@ static bool read_children(struct reading *reading, const cJSON *object)
     if (position == 0 && reading->manifest->prune && !reading->manifest->release->allow_empty) {
         return fault_set(
             reading->fault, FAULT_INVALID, "/children",
-            "prune with no children would delete them all: set allow_empty if that is meant");
+            "prune with no children would delete them all: set allow_empty if that is intended");
     }
     return check_replica_names(reading) &&
            manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,

@@ -25,16 +25,16 @@ GHashTable *manifest_rules_by_name(Brood__EntryRule *const *rules, size_t count)
 static bool is_within(int64_t value, int64_t min, int64_t max, const char *field,
                       struct fault *fault)
 {
-    return (value >= min && value <= max) || fault_set(fault, FAULT_INVALID, field,
-                                                       "a number between %" G_GINT64_FORMAT
-                                                       " and %" G_GINT64_FORMAT " is expected here",
-                                                       min, max);
+    return (value >= min && value <= max) ||
+           fault_set(fault, FAULT_INVALID, field,
+                     "must be between %" G_GINT64_FORMAT " and %" G_GINT64_FORMAT, min, max);
 }
 
 static bool is_short(const char *text, const char *field, struct fault *fault)
 {
     return text == NULL || strlen(text) <= LIMIT_TEXT_BYTES ||
-           fault_set(fault, FAULT_INVALID, field, "it has %zu bytes: %d are allowed", strlen(text),
+           fault_set(fault, FAULT_INVALID, field,
+                     "the value has %zu bytes, which exceeds the limit of %d", strlen(text),
                      LIMIT_TEXT_BYTES);
 }
 
@@ -50,8 +50,8 @@ bool release_check(const Brood__Release *release, struct fault *fault)
         !is_short(release->git_sha, "/git_sha", fault) || !author_check(release->by, fault))
         return false;
     if (release->n_keep_supervisors > LIMIT_SUPERVISORS)
-        return fault_set(fault, FAULT_INVALID, "/keep_supervisors", "%d are allowed",
-                         LIMIT_SUPERVISORS);
+        return fault_set(fault, FAULT_INVALID, "/keep_supervisors",
+                         "'keep_supervisors' must not exceed %d entries", LIMIT_SUPERVISORS);
     for (size_t i = 0; i < release->n_keep_supervisors; i++)
         if (strcmp(release->keep_supervisors[i], "*") != 0 &&
             !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
@@ -59,8 +59,8 @@ bool release_check(const Brood__Release *release, struct fault *fault)
     if (update != NULL && update->canary > 0 &&
         update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE)
         return fault_set(fault, FAULT_INVALID, "/update/canary",
-                         "a canary is there to stop a bad release, so on_failure cannot be "
-                         "'continue'");
+                         "'canary' and 'on_failure: continue' cannot be used together: a failed "
+                         "canary must stop the release");
     return update == NULL ||
            (is_within(update->canary, 0, LIMIT_MANIFEST_CHILDREN, "/update/canary", fault) &&
             is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
@@ -101,7 +101,7 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     const cJSON *item = json_member(entry->object, "start_first");
     if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
         return json_path_refuse_key(path, "start_first", reading->fault,
-                                    "true or false is expected here, not %s", json_kind(item));
+                                    "must be true or false, not %s", json_kind(item));
     }
     bool inherits = update != NULL && update->start_first &&
                     entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
@@ -109,9 +109,10 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     g_autofree char *name = entry_longest_name(entry);
     const char *obstacle = surge_obstacle(name, entry->spec);
     if (obstacle != NULL) {
-        return json_path_refuse_key(path, "start_first", reading->fault,
-                                    "start_first runs a second '%s' beside the first, but %s",
-                                    entry->spec->name, obstacle);
+        return json_path_refuse_key(
+            path, "start_first", reading->fault,
+            "cannot use start_first, which runs two instances of '%s' at once: %s",
+            entry->spec->name, obstacle);
     }
     MESSAGE_SET(rule_of(reading, position), start_first, true);
     return true;
@@ -127,10 +128,10 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
     struct fault *fault = reading->fault;
     bool completed = g_strcmp0(cJSON_GetStringValue(item), "completed") == 0;
     if (!completed && g_strcmp0(cJSON_GetStringValue(item), "ready") != 0)
-        return json_path_refuse(&path, fault, "'ready' or 'completed' is expected here");
+        return json_path_refuse(&path, fault, "must be 'ready' or 'completed'");
     size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->positions, item->string));
     if (other-- == 0)
-        return json_path_refuse(&path, fault, "there is no child '%.64s' in this manifest",
+        return json_path_refuse(&path, fault, "child '%.64s' not found in this manifest",
                                 item->string);
     const struct manifest_entry *entry = &reading->entries[other];
     if (completed && entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
@@ -140,11 +141,11 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
         return json_path_refuse(&path, fault, "'%s' has a schedule, so an apply does not run it",
                                 item->string);
     if (reading->visits[other] == BEING_READ)
-        return json_path_refuse(&path, fault, "'%s' would wait for itself", item->string);
+        return json_path_refuse(&path, fault, "dependency cycle: '%s' would wait for itself",
+                                item->string);
     Brood__EntryRule *rule = rule_of(reading, position);
     if (rule->n_after == LIMIT_AFTER || reading->depth > LIMIT_MANIFEST_CHILDREN)
-        return json_path_refuse(parent, fault, "it waits for too many: %d are allowed",
-                                LIMIT_AFTER);
+        return json_path_refuse(parent, fault, "'after' must not exceed %d entries", LIMIT_AFTER);
     Brood__EntryRule__After *after = message_new(&brood__entry_rule__after__descriptor);
     after->name = g_strdup(entry->spec->name);
     MESSAGE_SET(after, completed, completed);
@@ -162,11 +163,10 @@ static bool read_entry(struct reading *reading, size_t position)
                      path = json_path_key(&entry, "after");
     const cJSON *after = json_member(reading->entries[position].object, "after");
     if (after != NULL && !cJSON_IsNull(after) && !cJSON_IsObject(after)) {
-        return json_path_refuse(
-            &path, reading->fault,
-            "an object such as {\"db\": \"ready\", \"migrate\": \"completed\"} is "
-            "expected here, not %s",
-            json_kind(after));
+        return json_path_refuse(&path, reading->fault,
+                                "'after' must be an object such as {\"db\": \"ready\", "
+                                "\"migrate\": \"completed\"}, not %s",
+                                json_kind(after));
     }
     reading->visits[position] = BEING_READ;
     reading->depth += 1;

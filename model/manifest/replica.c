@@ -54,6 +54,6 @@ const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
         return "both would write to its pid file";
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";
     if (strlen(name) + strlen(SURGE_SUFFIX) > LIMIT_NAME_SIZE)
-        return "its name is too long with '" SURGE_SUFFIX "'";
+        return "its name is too long for the suffix '" SURGE_SUFFIX "'";
     return NULL;
 }

@@ -95,9 +95,9 @@ static bool refuse_syntax(const struct parser *parser)
     char next = g_ascii_toupper(*parser->at);
     if (next == '?') return refuse(parser, "is not supported; write '*'");
     if (next == '~' || strcmp(parser->item, "H") == 0)
-        return refuse(parser, "is random in some schedulers only; choose one value");
+        return refuse(parser, "is not supported (random values); choose a fixed value");
     if (is_day && (next == 'L' || next == 'W'))
-        return refuse(parser, "is not supported; give the possible days, such as '28-31', and test "
+        return refuse(parser, "is not supported; list the possible days, such as '28-31', and test "
                               "the date in the command");
     if (is_weekday && (next == 'L' || next == '#'))
         return refuse(parser, "is not supported; run every week, and test the date in the command");
@@ -167,8 +167,8 @@ static bool parse_item(struct parser *parser, uint64_t *values)
     if (step == 0) return refuse(parser, "has a step of 0");
     if (step > field->last - field->first + 1)
         return refuse(parser,
-                      "has a step that exceeds the field, so only %u would match; write '%u', or "
-                      "use an interval instead of a cron expression",
+                      "has a step larger than the field's range, so only %u would match; write "
+                      "'%u', or use an interval instead of a cron expression",
                       first, first);
     if (has_step && is_single)
         return refuse(parser, "has a step without a range; write '%u-%u/%u'", first,
@@ -208,9 +208,9 @@ static bool parse_nickname(const char *word, struct cron *cron, const char *poin
         if (strcmp(word, nicknames[i].name) == 0)
             return cron_parse(nicknames[i].expression, cron, pointer, fault);
     const char *advice = "expected @yearly, @monthly, @weekly, @daily or @hourly";
-    if (strcmp(word, "@reboot") == 0) advice = "a job without a schedule runs once";
+    if (strcmp(word, "@reboot") == 0) advice = "to run a job once, omit the schedule";
     if (g_str_has_prefix(word, "@every")) advice = "use an interval instead of a cron expression";
-    return fault_set(fault, FAULT_INVALID, pointer, "'%.40s' is not a schedule; %s", word, advice);
+    return fault_set(fault, FAULT_INVALID, pointer, "invalid schedule '%.40s'; %s", word, advice);
 }
 
 static bool has_a_date(const struct cron *cron)
@@ -228,9 +228,9 @@ static bool check_days(const struct cron *cron, char *const words[CRON_FIELDS], 
     if (strcmp(words[CRON_DAY], "*") != 0 && strcmp(words[CRON_WEEKDAY], "*") != 0)
         return fault_set(fault, FAULT_INVALID, pointer,
                          "both the day of the month and the day of the week are restricted, and "
-                         "schedulers disagree on whether one or both must match; for one, use two "
-                         "jobs, '%s %s %s %s *' and '%s %s * %s %s'; for both, use one of these "
-                         "and test the date in the command",
+                         "schedulers disagree on whether one or both must match; to match either, "
+                         "use two jobs, '%s %s %s %s *' and '%s %s * %s %s'; to match both, use "
+                         "one of these and test the date in the command",
                          words[CRON_MINUTE], words[CRON_HOUR], words[CRON_DAY], words[CRON_MONTH],
                          words[CRON_MINUTE], words[CRON_HOUR], words[CRON_MONTH],
                          words[CRON_WEEKDAY]);
@@ -246,7 +246,7 @@ bool cron_parse(const char *text, struct cron *cron, const char *pointer, struct
     for (const char *at = text; *at != '\0'; at++)
         if (at - text == MAX_LENGTH || !(g_ascii_isprint(*at) || *at == '\t'))
             return fault_set(fault, FAULT_INVALID, pointer,
-                             "a cron expression is one line of at most %d ASCII characters",
+                             "a cron expression must be one line of at most %d ASCII characters",
                              MAX_LENGTH);
     g_autofree char *copy = g_strstrip(g_strdup(text));
     if (copy[0] == '@') return parse_nickname(copy, cron, pointer, fault);
@@ -255,8 +255,8 @@ bool cron_parse(const char *text, struct cron *cron, const char *pointer, struct
     unsigned count = split_words(copy, words);
     if (count != CRON_FIELDS)
         return fault_set(fault, FAULT_INVALID, pointer,
-                         "a cron expression has 5 fields (minute, hour, day of the month, month, "
-                         "day of the week), not %u%s",
+                         "a cron expression must have 5 fields (minute, hour, day of the month, "
+                         "month, day of the week), not %u%s",
                          count,
                          count > CRON_FIELDS ? "; leave out the seconds or the year, or use an "
                                                "interval instead of a cron expression"

@@ -17,8 +17,8 @@ static bool check_sum(const char *text, struct json_path at, struct fault *fault
 {
     if (text == NULL || sha256_is_valid(text)) return true;
     return json_path_refuse(&at, fault,
-                            "'%.80s' is not a SHA-256: 64 of 0-9 and a-f are needed, as sha256sum "
-                            "and 'brood push' print them",
+                            "invalid SHA-256 '%.80s': must be 64 lower-case hexadecimal digits, as "
+                            "printed by sha256sum and 'brood push'",
                             text);
 }
 
@@ -35,30 +35,33 @@ static bool check_url(const char *url, const struct json_path *at, struct fault 
     g_autoptr(GUri) uri = good ? g_uri_parse(url, G_URI_FLAGS_ENCODED, NULL) : NULL;
     if (uri == NULL || g_uri_get_host(uri) == NULL || g_uri_get_host(uri)[0] == '\0') {
         return json_path_refuse_key(at, "url", fault,
-                                    "a URL is http://HOST/PATH or https://HOST/PATH, in at most %d "
-                                    "ASCII characters without blanks",
+                                    "'url' must be http://HOST/PATH or https://HOST/PATH, with at "
+                                    "most %d ASCII characters and no spaces",
                                     LIMIT_URL_BYTES);
     }
     if (g_uri_get_userinfo(uri) == NULL) return true;
-    return json_path_refuse_key(at, "url", fault,
-                                "every reader of the spec would see this URL's password: use a "
-                                "presigned URL, or 'brood push'");
+    return json_path_refuse_key(
+        at, "url", fault,
+        "'url' must not contain a user name or password, which every reader of the spec would see: "
+        "use a presigned URL, or 'brood push'");
 }
 
 static bool check_text(const Brood__Artifact *artifact, const struct json_path *at,
                        struct fault *fault)
 {
     if (artifact->sha256 != NULL)
-        return json_path_refuse_key(at, "sha256", fault, "a 'text' needs no sum: leave it out");
+        return json_path_refuse_key(at, "sha256", fault,
+                                    "'text' and 'sha256' cannot be used together");
     if (artifact->unpack)
-        return json_path_refuse_key(at, "unpack", fault, "a 'text' is a file, not an archive");
+        return json_path_refuse_key(at, "unpack", fault,
+                                    "'text' and 'unpack' cannot be used together");
     if (artifact->to == NULL)
-        return json_path_refuse_key(at, "to", fault, "a 'text' needs a file name in 'to'");
+        return json_path_refuse_key(at, "to", fault, "'text' requires a file name in 'to'");
     size_t size = strlen(artifact->text);
     return size <= LIMIT_ARTIFACT_TEXT_BYTES ||
            json_path_refuse_key(at, "text", fault,
-                                "it has %zu bytes, and %u are allowed: use 'brood push' for a "
-                                "larger file",
+                                "'text' has %zu bytes, which exceeds the limit of %u: use 'brood "
+                                "push' for a larger file",
                                 size, LIMIT_ARTIFACT_TEXT_BYTES);
 }
 
@@ -69,16 +72,19 @@ static bool check_source(const Brood__Artifact *artifact, const struct json_path
         !check_sum(artifact->sha256, json_path_key(at, "sha256"), fault))
         return false;
     if ((artifact->url != NULL) + (artifact->blob != NULL) + (artifact->text != NULL) != 1)
-        return json_path_refuse(at, fault, "an artifact has either a 'url', a 'blob' or a 'text'");
+        return json_path_refuse(at, fault,
+                                "an artifact requires exactly one of 'url', 'blob' and 'text'");
     if (artifact->text != NULL) return check_text(artifact, at, fault);
     if (artifact->blob != NULL) {
         return artifact->sha256 == NULL || strcmp(artifact->sha256, artifact->blob) == 0 ||
-               json_path_refuse_key(at, "sha256", fault,
-                                    "a blob is named by its sum, and this is another");
+               json_path_refuse_key(
+                   at, "sha256", fault,
+                   "'sha256' must be omitted or equal to 'blob', which is already a checksum");
     }
     if (artifact->sha256 != NULL) return check_url(artifact->url, at, fault);
-    return json_path_refuse_key(at, "sha256", fault,
-                                "the sum is missing: without it, nodes could run different files");
+    return json_path_refuse_key(
+        at, "sha256", fault,
+        "'sha256' is required with 'url': without it, nodes could run different files");
 }
 
 /* Relative, and without empty parts, "." and "..". */
@@ -106,19 +112,20 @@ static bool check_target(Brood__Artifact *const *artifacts, size_t index,
     g_autofree char *target = artifact_target(artifact);
     if (!is_plain_path(target) && !(artifact->unpack && strcmp(target, ".") == 0)) {
         if (artifact->to == NULL)
-            return json_path_refuse_key(at, "to", fault,
-                                        "a file needs a name in 'to'; an archive needs 'unpack'");
+            return json_path_refuse_key(
+                at, "to", fault,
+                "set 'to' to a file name, or set 'unpack' if the artifact is an archive");
         return json_path_refuse_key(at, "to", fault,
-                                    "'%.64s' is not a relative path such as 'bin/web', without "
-                                    "'.' and '..', of at most %d bytes",
+                                    "invalid path '%.64s': must be a relative path such as "
+                                    "'bin/web', without '.' or '..', and at most %d bytes long",
                                     target, TARGET_SIZE);
     }
     for (size_t i = 0; i < index; i++) {
         g_autofree char *other = artifact_target(artifacts[i]);
         if ((!artifacts[i]->unpack && is_at_or_below(target, other)) ||
             (!artifact->unpack && is_at_or_below(other, target)))
-            return json_path_refuse_key(at, "to", fault, "'%.64s' collides with artifact %zu",
-                                        target, i);
+            return json_path_refuse_key(at, "to", fault,
+                                        "the path '%.64s' conflicts with artifact %zu", target, i);
     }
     return true;
 }
@@ -127,7 +134,7 @@ bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, s
 {
     struct json_path list = json_path_key(at, "artifacts");
     if (spec->n_artifacts > LIMIT_ARTIFACTS) {
-        return json_path_refuse(&list, fault, "%zu artifacts are too many: %d are allowed",
+        return json_path_refuse(&list, fault, "too many artifacts: %zu exceeds the limit of %d",
                                 spec->n_artifacts, LIMIT_ARTIFACTS);
     }
     for (size_t i = 0; i < spec->n_artifacts; i++) {

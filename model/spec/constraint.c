@@ -233,14 +233,15 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
 {
     struct json_path start = json_path_start("/labels");
     if (count > LIMIT_LABELS)
-        return json_path_refuse(&start, fault, "a node may have %d labels", LIMIT_LABELS);
+        return json_path_refuse(&start, fault, "a node must not have more than %d labels",
+                                LIMIT_LABELS);
     for (size_t i = 0; i < count; i++) {
         const char *key = labels[i]->key;
         if (!label_is_valid(key)) {
-            return json_path_refuse_key(&start, key, fault,
-                                        "'%.64s' is not a label: 1 to 63 letters, digits, '.', "
-                                        "'_', '-' and '/' are allowed",
-                                        key);
+            return json_path_refuse_key(
+                &start, key, fault,
+                "invalid label '%.64s': must be 1 to 63 letters, digits, '.', '_', '-' or '/'",
+                key);
         }
         if (strcmp(key, LABEL_NODE) == 0 && strcmp(labels[i]->value, node) != 0) {
             return json_path_refuse_key(
@@ -249,7 +250,7 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
         }
         if (strlen(labels[i]->value) >= sizeof((struct constraint *)NULL)->value) {
             return json_path_refuse_key(&start, key, fault,
-                                        "a label's value may have 255 characters");
+                                        "a label's value must not exceed 255 characters");
         }
     }
     return true;
@@ -258,6 +259,6 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
 bool weight_check(uint32_t weight, struct fault *fault)
 {
     return (weight >= 1 && weight <= LIMIT_NODE_WEIGHT) ||
-           fault_set(fault, FAULT_INVALID, "/weight", "a node's weight is from 1 to %d",
+           fault_set(fault, FAULT_INVALID, "/weight", "a node's weight must be between 1 and %d",
                      LIMIT_NODE_WEIGHT);
 }

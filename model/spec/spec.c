@@ -51,11 +51,11 @@ bool name_is_valid(const char *name)
 
 static bool check_name(const char *name, const struct json_path *at, struct fault *fault)
 {
-    if (name == NULL) return json_path_refuse(at, fault, "a name is missing");
+    if (name == NULL) return json_path_refuse(at, fault, "a name is required");
     if (name_is_valid(name)) return true;
     return json_path_refuse(at, fault,
-                            "'%.80s' is not a name: 1 to %d of a-z, 0-9, '.', '_' and '-' are "
-                            "allowed, with a letter or digit at both ends",
+                            "invalid name '%.80s': must be 1 to %d characters from a-z, 0-9, '.', "
+                            "'_' and '-', and begin and end with a letter or digit",
                             name, LIMIT_NAME_SIZE);
 }
 
@@ -73,7 +73,7 @@ static bool check_command(const Brood__ChildSpec *spec, const struct json_path *
     struct json_path command = json_path_key(at, "command");
     if (spec->n_command == 0) {
         return json_path_refuse(&command, fault,
-                                "a command is missing: the program and its arguments, such as "
+                                "'command' is required: the program and its arguments, such as "
                                 "[\"/bin/sleep\", \"60\"]");
     }
     if (spec->command[0][0] == '\0') {
@@ -88,10 +88,10 @@ static bool check_variable(const char *key, const struct json_path *at, struct f
     if (key[0] == '\0')
         return json_path_refuse(at, fault, "the name of an environment variable is empty");
     if (strchr(key, '=') != NULL || has_control_character(key)) {
-        return json_path_refuse(at, fault,
-                                "'%.64s' cannot be the name of an environment variable: '=' and "
-                                "control characters are not allowed",
-                                key);
+        return json_path_refuse(
+            at, fault,
+            "invalid environment variable name '%.64s': '=' and control characters are not allowed",
+            key);
     }
     if (strncmp(key, "BROOD_", 6) == 0) {
         return json_path_refuse(at, fault,
@@ -129,8 +129,8 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
         if (secret == NULL || !secret->set) continue;
         return json_path_refuse_key(
             &env, spec->env[i]->key, fault,
-            "'%.64s' is also a secret of '%s'; null in secrets removes that", spec->env[i]->key,
-            spec->name);
+            "'%.64s' is also a secret of '%s'; set it to null in 'secrets' to remove the secret",
+            spec->env[i]->key, spec->name);
     }
     return check_count(spec->n_env + spec->n_secrets, LIMIT_EXEC_STRINGS, "variables and secrets",
                        "secrets", at, fault);
@@ -148,9 +148,10 @@ static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path
     for (size_t i = 0; i < spec->n_secrets; i++)
         size += strlen(spec->secrets[i]->key) + secret_size(spec->secrets[i]->value) + 2;
     if (size <= LIMIT_EXEC_BYTES) return true;
-    return json_path_refuse_key(at, "command", fault,
-                                "command and env have %zu bytes together: %u are allowed", size,
-                                LIMIT_EXEC_BYTES);
+    return json_path_refuse_key(
+        at, "command", fault,
+        "command, env and secrets have %zu bytes together, which exceeds the limit of %u", size,
+        LIMIT_EXEC_BYTES);
 }
 
 bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault)
@@ -163,10 +164,9 @@ static bool check_umask(const char *umask, const struct json_path *at, struct fa
 {
     size_t size = strlen(umask);
     if (size >= 1 && size <= 4 && strspn(umask, "01234567") == size) return true;
-    return json_path_refuse_key(at, "umask", fault,
-                                "'%.64s' is not a umask: 1 to 4 octal digits are allowed, such as "
-                                "\"0022\"",
-                                umask);
+    return json_path_refuse_key(
+        at, "umask", fault, "invalid umask '%.64s': must be 1 to 4 octal digits, such as \"0022\"",
+        umask);
 }
 
 static bool check_process(const Brood__ChildSpec *spec, const struct json_path *at,
@@ -181,7 +181,7 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
         if (spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd)) {
             return json_path_refuse_key(at, "cwd", fault,
                                         "'%.64s' is not an absolute path: it must begin with '/', "
-                                        "or in a spec with artifacts with ${BROOD_ARTIFACTS}",
+                                        "or with ${BROOD_ARTIFACTS} if the spec has artifacts",
                                         spec->cwd);
         }
         if (!check_size(spec->cwd, PATH_SIZE, "cwd", at, fault)) return false;
@@ -189,15 +189,15 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
     if (spec->user != NULL) {
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
             return json_path_refuse_key(at, "user", fault,
-                                        "a user's name cannot be empty nor have control "
-                                        "characters; leave the field out for the agent's own user");
+                                        "'user' must not be empty or contain control characters; "
+                                        "omit it to run as the agent's user");
         }
         const char *colon = strchr(spec->user, ':');
         if (colon != NULL && (colon == spec->user || colon[1] == '\0' || strchr(colon + 1, ':'))) {
-            return json_path_refuse_key(at, "user", fault,
-                                        "'%.64s' is not a user: it is USER or USER:GROUP, each a "
-                                        "name or a number",
-                                        spec->user);
+            return json_path_refuse_key(
+                at, "user", fault,
+                "invalid user '%.64s': must be USER or USER:GROUP, each a name or a number",
+                spec->user);
         }
         if (!check_size(spec->user, USER_SIZE, "user", at, fault)) return false;
     }
@@ -218,11 +218,12 @@ static bool check_probe_port(const Brood__ChildSpec *spec, const char *port,
 {
     if (port == NULL) {
         return json_path_refuse_key(at, "port", fault,
-                                    "a port is missing: a label of ports, or a number");
+                                    "'port' is required: a label from 'ports', or a port number");
     }
     if (has_port(spec, port) || address_read_port(port) != 0) return true;
     return json_path_refuse_key(
-        at, "port", fault, "'%.64s' is neither a label of ports nor a number of 1 to 65535", port);
+        at, "port", fault,
+        "invalid port '%.64s': must be a label from 'ports', or a number from 1 to 65535", port);
 }
 
 /* The path goes into an HTTP request line verbatim. */
@@ -233,8 +234,8 @@ static bool check_path(const char *path, const struct json_path *at, struct faul
         good = g_ascii_isgraph(*letter);
     if (good) return true;
     return json_path_refuse_key(at, "path", fault,
-                                "'%.64s' is not a path: it must begin with '/', have no spaces or "
-                                "control characters, and at most %d bytes",
+                                "invalid path '%.64s': must begin with '/', contain no spaces or "
+                                "control characters, and not exceed %d bytes",
                                 path, HTTP_PATH_SIZE);
 }
 
@@ -246,8 +247,8 @@ static bool check_host(const char *host, const struct json_path *at, struct faul
         good = g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL;
     if (good) return true;
     return json_path_refuse_key(at, "host", fault,
-                                "'%.64s' is not a host: a name or an address, and perhaps a port, "
-                                "of at most %d bytes",
+                                "invalid host '%.64s': must be a name or an address with an "
+                                "optional port, and not exceed %d bytes",
                                 host, HOST_SIZE);
 }
 
@@ -256,7 +257,7 @@ static bool refuse_useless(bool given, const char *key, const char *types,
                            const struct json_path *at, struct fault *fault)
 {
     if (!given) return true;
-    return json_path_refuse_key(at, key, fault, "%s is for the type %s", key, types);
+    return json_path_refuse_key(at, key, fault, "'%s' is allowed only with type %s", key, types);
 }
 
 /* The fields that `ready` and `health` share. */
@@ -337,7 +338,7 @@ static bool check_exit_codes(const Brood__ChildSpec *spec, const struct json_pat
         int32_t code = spec->success_exit_codes[i];
         if (code < 0 || code > 255) {
             struct json_path item = json_path_index(&codes, i);
-            return json_path_refuse(&item, fault, "%d is not an exit code: 0 to 255 are allowed",
+            return json_path_refuse(&item, fault, "invalid exit code %d: must be between 0 and 255",
                                     code);
         }
     }
@@ -386,8 +387,9 @@ static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
 {
     if (spec->has_time_limit_ms && spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
         spec->schedule == NULL)
-        return json_path_refuse_key(at, "time_limit_ms", fault,
-                                    "only a job has 'time_limit_ms': set 'restart' to 'temporary'");
+        return json_path_refuse_key(
+            at, "time_limit_ms", fault,
+            "'time_limit_ms' is allowed only for a job: set 'restart' to 'temporary'");
     return (!spec->has_time_limit_ms ||
             check_time(spec->time_limit_ms, 1, "time_limit_ms", at, fault)) &&
            check_range(spec->retries, 0, LIMIT_RETRIES, "retries", at, fault) &&
@@ -441,15 +443,16 @@ static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at
         const Brood__PortEntry *port = spec->ports[i];
         struct json_path entry = json_path_key(&ports, port->key);
         if (!port_label_is_valid(port->key)) {
-            return json_path_refuse(&entry, fault,
-                                    "'%.64s' is not a port's label: 1 to %d of a-z, 0-9, '_' and "
-                                    "'-' are allowed",
-                                    port->key, PORT_LABEL_SIZE);
+            return json_path_refuse(
+                &entry, fault,
+                "invalid port label '%.64s': must be 1 to %d characters from a-z, 0-9, '_' and '-'",
+                port->key, PORT_LABEL_SIZE);
         }
         if (port->value > 65535) {
-            return json_path_refuse(&entry, fault,
-                                    "%u is not a port: 0 (any free one) to 65535 are allowed",
-                                    port->value);
+            return json_path_refuse(
+                &entry, fault,
+                "invalid port %u: must be between 1 and 65535, or 0 for any free port",
+                port->value);
         }
         for (size_t j = 0; j < i; j++) {
             if (port_labels_collide(spec->ports[j]->key, port->key)) {
@@ -484,10 +487,10 @@ static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
         const char *key = spec->meta[i]->key;
         struct json_path entry = json_path_key(&meta, key);
         if (key[0] == '\0' || strlen(key) > KEY_SIZE || has_control_character(key)) {
-            return json_path_refuse(&entry, fault,
-                                    "'%.64s' cannot be a key: 1 to %d bytes without control "
-                                    "characters are allowed",
-                                    key, KEY_SIZE);
+            return json_path_refuse(
+                &entry, fault,
+                "invalid key '%.64s': must be 1 to %d bytes without control characters", key,
+                KEY_SIZE);
         }
         if (!check_size(spec->meta[i]->value, LIMIT_TEXT_BYTES, key, &meta, fault)) return false;
     }
@@ -503,9 +506,9 @@ static bool check_constraints(char *const *texts, size_t count, const char *key,
         struct constraint constraint;
         if (!constraint_parse(texts[i], &constraint)) {
             struct json_path item = json_path_index(&at, i);
-            return json_path_refuse(&item, fault,
-                                    "'%.64s' is not a constraint: allowed are " CONSTRAINT_FORMS,
-                                    texts[i]);
+            return json_path_refuse(
+                &item, fault, "invalid constraint '%.64s': the allowed forms are " CONSTRAINT_FORMS,
+                texts[i]);
         }
     }
     return true;
@@ -525,7 +528,8 @@ static bool check_apart_from(const Brood__Placement *placement, const struct jso
         if (!name_is_valid(name)) {
             struct json_path item = json_path_index(&entries, i);
             return json_path_refuse(
-                &item, fault, "'%.64s' is neither 'group:NAME' nor the name of a child", text);
+                &item, fault, "invalid entry '%.64s': must be 'group:NAME' or the name of a child",
+                text);
         }
     }
     return true;
@@ -538,9 +542,9 @@ static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_p
     struct json_path path = json_path_key(at, "same_node_as");
     if (target == NULL) return true;
     if (!name_is_valid(target))
-        return json_path_refuse(&path, fault, "'%.64s' is not the name of a child", target);
+        return json_path_refuse(&path, fault, "invalid child name '%.64s'", target);
     if (g_strcmp0(target, spec->name) == 0)
-        return json_path_refuse(&path, fault, "a child cannot follow itself");
+        return json_path_refuse(&path, fault, "'same_node_as' cannot name the child itself");
     return !strings_contain(spec->placement->apart_from, spec->placement->n_apart_from, target) ||
            json_path_refuse(&path, fault, "'%s' is also listed in apart_from", target);
 }
@@ -599,7 +603,7 @@ bool owner_check(const char *owner, const char *at, struct fault *fault)
     if (size > 0 && size <= LIMIT_ADDRESS_BYTES && owner[size] == '\0') return true;
     return json_path_refuse_key(
         &path, "owner", fault,
-        "an owner has 1 to %d ASCII characters without spaces, such as 'git:shop'",
+        "'owner' must be 1 to %d ASCII characters without spaces, such as 'git:shop'",
         LIMIT_ADDRESS_BYTES);
 }
 
@@ -618,7 +622,8 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     }
     size_t size = brood__child_spec__get_packed_size(spec);
     if (size > LIMIT_SPEC_BYTES) {
-        return json_path_refuse(&path, fault, "the spec has %zu bytes: %u are allowed", size,
+        return json_path_refuse(&path, fault,
+                                "the spec has %zu bytes, which exceeds the limit of %u", size,
                                 LIMIT_SPEC_BYTES);
     }
     return true;
@@ -665,25 +670,23 @@ bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct 
     if (!spec->has_max_seconds) return true;
     if (!spec->has_max_restarts) {
         return json_path_refuse_key(&path, "max_seconds", fault,
-                                    "it goes with max_restarts, which is not given");
+                                    "'max_seconds' requires 'max_restarts'");
     }
     return check_range(spec->max_seconds, 1, LIMIT_WINDOW_SECONDS, "max_seconds", &path, fault);
 }
 
 static bool check_address(const char *address, struct fault *fault)
 {
-    if (address == NULL || address[0] == '\0') {
-        return fault_set(fault, FAULT_INVALID, "/address",
-                         "'address' is missing: where is it reached?");
-    }
+    if (address == NULL || address[0] == '\0')
+        return fault_set(fault, FAULT_INVALID, "/address", "'address' is required");
     if (strlen(address) > LIMIT_ADDRESS_BYTES) {
-        return fault_set(fault, FAULT_INVALID, "/address", "'address' has at most %d bytes",
+        return fault_set(fault, FAULT_INVALID, "/address", "'address' must not exceed %d bytes",
                          LIMIT_ADDRESS_BYTES);
     }
     for (const char *at = address; *at != '\0'; at++) {
         if (g_ascii_iscntrl(*at) || *at == ' ') {
             return fault_set(fault, FAULT_INVALID, "/address",
-                             "'address' has a blank or a control character");
+                             "'address' must not contain spaces or control characters");
         }
     }
     return true;
@@ -701,7 +704,7 @@ bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
         if (spec->ports[i]->value != 0) continue;
         g_autofree char *field = g_strconcat("/ports/", spec->ports[i]->key, NULL);
         return fault_set(fault, FAULT_INVALID, field,
-                         "a port of what runs already has a number: 0 is none");
+                         "a registered name requires a fixed port number, not 0");
     }
     /* Ports and meta follow the same rules as a child's. */
     const Brood__ChildSpec child = {

@@ -43,8 +43,8 @@ bool check_count(size_t count, size_t max, const char *what, const char *key,
                  const struct json_path *at, struct fault *fault)
 {
     if (count <= max) return true;
-    return json_path_refuse_key(at, key, fault, "%zu %s are too many: %zu are allowed", count, what,
-                                max);
+    return json_path_refuse_key(at, key, fault, "too many %s: %zu exceeds the limit of %zu", what,
+                                count, max);
 }
 
 bool check_size(const char *text, size_t max, const char *key, const struct json_path *at,
@@ -52,14 +52,15 @@ bool check_size(const char *text, size_t max, const char *key, const struct json
 {
     size_t size = strlen(text);
     if (size <= max) return true;
-    return json_path_refuse_key(at, key, fault, "%s has %zu bytes: %zu are allowed", key, size,
-                                max);
+    return json_path_refuse_key(
+        at, key, fault, "'%s' has %zu bytes, which exceeds the limit of %zu", key, size, max);
 }
 
 bool check_signal(const char *name, const struct json_path *at, struct fault *fault)
 {
     if (signal_from_name(name) != 0) return true;
-    return json_path_refuse(at, fault, "'%.64s' is not a signal: SIGTERM or SIGRTMIN+1 is", name);
+    return json_path_refuse(
+        at, fault, "invalid signal '%.64s': use a name such as SIGTERM or SIGRTMIN+1", name);
 }
 
 bool check_arguments(char *const *command, size_t count, const struct json_path *at,
@@ -67,14 +68,14 @@ bool check_arguments(char *const *command, size_t count, const struct json_path 
 {
     if (count == 0 || command[0][0] == '\0') {
         return json_path_refuse_key(at, "command", fault,
-                                    "a command is missing: the program and its arguments");
+                                    "'command' is required: the program and its arguments");
     }
     size_t size = 0;
     for (size_t i = 0; i < count; i++)
         size += strlen(command[i]) + 1;
     if (count <= LIMIT_EXEC_STRINGS && size <= LIMIT_EXEC_BYTES) return true;
-    return json_path_refuse_key(at, "command", fault,
-                                "the command has %zu arguments and %zu bytes: %d and %u are "
-                                "allowed",
-                                count, size, LIMIT_EXEC_STRINGS, LIMIT_EXEC_BYTES);
+    return json_path_refuse_key(
+        at, "command", fault,
+        "the command has %zu arguments and %zu bytes; the limits are %d arguments and %u bytes",
+        count, size, LIMIT_EXEC_STRINGS, LIMIT_EXEC_BYTES);
 }

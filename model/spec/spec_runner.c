@@ -138,15 +138,15 @@ static bool check_directory(const Brood__Directory *directory, const struct json
     if (directory->path == NULL || !is_below(directory->path))
         return json_path_refuse_key(
             at, "path", fault,
-            "a relative path such as \"redis\" is needed, without '.', '..' or ':'");
+            "'path' must be a relative path such as \"redis\", without '.', '..' or ':'");
     if (digits < 3 || digits > 4 || strspn(directory->mode, "01234567") != digits)
         return json_path_refuse_key(at, "mode", fault,
-                                    "'%.64s' is not a mode: 3 or 4 octal digits are allowed",
+                                    "invalid mode '%.64s': must be 3 or 4 octal digits",
                                     directory->mode);
     if (directory->preserve && directory->type != BROOD__DIRECTORY__TYPE__RUNTIME)
         return json_path_refuse_key(
             at, "preserve", fault,
-            "preserve is for the type runtime: the others are never removed");
+            "'preserve' is allowed only with type runtime: other directories are never removed");
     return true;
 }
 
@@ -173,14 +173,17 @@ static bool check_rlimits(const Brood__ChildSpec *spec, const struct json_path *
         if (resource < 0)
             return json_path_refuse_key(
                 &at, entry->key, fault,
-                "'%.64s' is not a resource of prlimit(1), such as core or memlock", entry->key);
+                "unknown resource '%.64s': use a name from prlimit(1), such as core or memlock",
+                entry->key);
         if (!rlimit_parse(entry->value, &limit))
             return json_path_refuse_key(&at, entry->key, fault,
-                                        "'%.64s' is not LIMIT or SOFT:HARD, each a number or "
-                                        "\"infinity\", and SOFT at most HARD",
+                                        "invalid limit '%.64s': must be LIMIT or SOFT:HARD, each a "
+                                        "number or \"infinity\", and SOFT must not exceed HARD",
                                         entry->value);
         if (resource == RLIMIT_NOFILE && spec->limits != NULL && spec->limits->has_nofile)
-            return json_path_refuse_key(&at, entry->key, fault, "limits.nofile is given too");
+            return json_path_refuse_key(
+                &at, entry->key, fault,
+                "'process.rlimits.nofile' and 'limits.nofile' cannot be used together");
     }
     return true;
 }
@@ -191,14 +194,14 @@ static bool check_attributes(const Brood__ChildSpec *spec, const struct json_pat
     const Brood__Process *process = spec_process(spec);
     struct json_path at = json_path_key(parent, "process");
     if (process->pid_file != NULL && !process->forking)
-        return json_path_refuse_key(&at, "pid_file", fault,
-                                    "it goes with forking, which is not set");
+        return json_path_refuse_key(&at, "pid_file", fault, "'pid_file' requires 'forking'");
     if (process->pid_file != NULL && !is_absolute(process->pid_file))
         return json_path_refuse_key(&at, "pid_file", fault, "'%.64s' is not an absolute path",
                                     process->pid_file);
     if (process->accept_main_pid && process->forking)
-        return json_path_refuse_key(&at, "accept_main_pid", fault,
-                                    "a forking daemon is named by pid_file instead");
+        return json_path_refuse_key(
+            &at, "accept_main_pid", fault,
+            "'accept_main_pid' and 'forking' cannot be used together: use 'pid_file' instead");
     return check_each(process->supplementary_groups, process->n_supplementary_groups, is_group,
                       "the name or number of a group", "supplementary_groups", &at, fault) &&
            check_each(process->ambient_capabilities, process->n_ambient_capabilities, is_capability,
@@ -242,8 +245,9 @@ static bool check_reload(const Brood__ChildSpec *spec, const struct json_path *p
     if (reload->signal != NULL && !check_signal(reload->signal, &signal, fault)) return false;
     if (reload->config_version == NULL) return true;
     if (!spec_can_reload(spec))
-        return json_path_refuse_key(&at, "config_version", fault,
-                                    "it needs a signal or commands to reload with");
+        return json_path_refuse_key(
+            &at, "config_version", fault,
+            "'config_version' requires 'reload.signal' or 'reload.commands'");
     return check_size(reload->config_version, LIMIT_TEXT_BYTES, "config_version", &at, fault);
 }
 
@@ -254,7 +258,7 @@ bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, stru
     for (size_t i = 0; i < HOOK_LISTS; i++)
         if (!check_hooks(hook_list(spec, i), at, fault)) return false;
     if (!check_each(spec->env_files, spec->n_env_files, is_env_file,
-                    "an absolute path, with '-' in front if it may be missing", "env_files", at,
+                    "an absolute path (a leading '-' marks an optional file)", "env_files", at,
                     fault) ||
         !check_directories(spec, at, fault) || !check_attributes(spec, at, fault) ||
         !check_sandbox(spec_sandbox(spec), at, fault))
@@ -263,7 +267,8 @@ bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, stru
     given.n_artifacts = 0; /* a runner does not get them */
     size_t size = brood__child_spec__get_packed_size(&given);
     if (size <= LIMIT_RUNNER_SPEC_BYTES) return true;
-    return json_path_refuse(at, fault,
-                            "the spec has %zu bytes: %u are allowed for one that needs a runner",
-                            size, LIMIT_RUNNER_SPEC_BYTES);
+    return json_path_refuse(
+        at, fault,
+        "the spec has %zu bytes, which exceeds the limit of %u for a child that uses a runner",
+        size, LIMIT_RUNNER_SPEC_BYTES);
 }

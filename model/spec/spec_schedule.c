@@ -20,7 +20,7 @@ static bool check_cron(const Brood__Schedule *schedule, const struct json_path *
         return false;
     return time_zone_name_is_valid(schedule->time_zone) ||
            json_path_refuse_key(at, "time_zone", fault,
-                                "'%.64s' is not the name of a time zone, such as 'Europe/Berlin'",
+                                "invalid time zone '%.64s': use a name such as 'Europe/Berlin'",
                                 schedule->time_zone);
 }
 
@@ -29,7 +29,7 @@ static bool check_interval(const Brood__Schedule *schedule, const struct json_pa
 {
     if (strcmp(schedule->time_zone, "UTC") != 0)
         return json_path_refuse_key(at, "time_zone", fault,
-                                    "an interval does not depend on a time zone");
+                                    "'time_zone' and 'every_ms' cannot be used together");
     return true;
 }
 
@@ -50,13 +50,15 @@ bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, st
     if (!check_periods(schedule, &path, fault)) return false;
     if (spec->has_restart && spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
         return json_path_refuse_key(at, "restart", fault,
-                                    "a job with a schedule is 'temporary'; use 'retries' to repeat "
-                                    "a run that fails");
+                                    "'restart' must be 'temporary' for a job with a schedule; use "
+                                    "'retries' to repeat a run that fails");
     if (spec->has_retain_ms)
         return json_path_refuse_key(at, "retain_ms", fault,
-                                    "a job with a schedule stays until it is removed");
+                                    "'retain_ms' and 'schedule' cannot be used together: a "
+                                    "scheduled job is kept until it is removed");
     if ((schedule->cron != NULL) == (schedule->has_every_ms != 0))
-        return json_path_refuse(&path, fault, "a schedule needs either 'cron' or 'every_ms'");
+        return json_path_refuse(&path, fault,
+                                "a schedule requires exactly one of 'cron' and 'every_ms'");
     return schedule->cron != NULL ? check_cron(schedule, &path, fault)
                                   : check_interval(schedule, &path, fault);
 }

@@ -29,8 +29,8 @@ class Breaker(threading.Thread):
 
 
 def replace(credentials, name, texts, rest):
-    """Step by step, as docs/guides/certificates.md says; `rest` comes between two servers, while one has
-    more than the other."""
+    """Step by step, as docs/guides/certificates.md says; `rest` comes between two servers,
+    while one has more than the other."""
     for text in texts:
         for server in credentials.servers:
             if text is None:
@@ -118,8 +118,8 @@ def new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
 
     other = next(machine for machine in cluster.servers if machine != server)
     for text, why in (
-        (good[: len(good) // 2], "holds no certificate"),
-        ("", "holds no certificate"),
+        (good[: len(good) // 2], "contains no usable certificate"),
+        ("", "contains no usable certificate"),
         (
             credentials.read("server.pem", credentials.place(other)),
             "does not belong to the certificate",

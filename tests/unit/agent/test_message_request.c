@@ -217,8 +217,8 @@ START_TEST(what_makes_no_sense_is_refused)
     static const struct {
         const char *body, *part;
     } bad[] = {
-        {"", "nothing was sent"},
-        {"x", "not JSON"},
+        {"", "the input is empty"},
+        {"x", "invalid JSON"},
         {"{}", "timeout_ms"},
         {"{\"timeout_ms\":1}", "\"field\":\"/to\""},
         {"{\"timeout_ms\":1,\"to\":[]}", "\"field\":\"/to\""},

@@ -18,8 +18,8 @@ START_TEST(a_script_whose_interpreter_is_missing_says_so)
     ck_assert_str_eq(missing, "needs the interpreter '/no/such/python', which does not exist");
     ck_assert(g_file_set_contents(path, "#!/bin/sh\r\nx\r\n", -1, NULL));
     g_autofree char *of_windows = interpreter_find_missing("/", path);
-    ck_assert_str_eq(of_windows, "has lines that end as on Windows (CR LF): its interpreter would "
-                                 "be '/bin/sh\\r', which does not exist");
+    ck_assert_str_eq(of_windows, "has Windows line endings (CR LF), so its interpreter is read as "
+                                 "'/bin/sh\\r', which does not exist");
     ck_assert(g_file_set_contents(path, "#!/bin/sh\nx\n", -1, NULL));
     ck_assert_ptr_null(interpreter_find_missing("/", path));
     g_unlink(path);

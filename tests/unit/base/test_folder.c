@@ -24,7 +24,7 @@ START_TEST(what_cannot_be_removed_is_named_with_the_cause)
 {
     g_autoptr(GError) error = NULL;
     ck_assert(!folder_remove("/dev/null/below", &error));
-    ck_assert_str_eq(error->message, "remove '/dev/null/below': Not a directory");
+    ck_assert_str_eq(error->message, "cannot remove '/dev/null/below': Not a directory");
 }
 END_TEST
 

@@ -37,7 +37,7 @@ START_TEST(an_error_names_the_file_and_the_cause)
     g_autoptr(GError) error = NULL;
     ck_assert(!new_file_replace("/dev/null/file", "", 0, &error));
     ck_assert(g_str_has_suffix(error->message, g_strerror(ENOTDIR)));
-    ck_assert_str_eq(error->message, "write '/dev/null/file': Not a directory");
+    ck_assert_str_eq(error->message, "cannot write '/dev/null/file': Not a directory");
 }
 END_TEST
 

@@ -131,7 +131,7 @@ START_TEST(unreadable_manifests_are_refused_with_their_file)
     write_file("a.json", "{\"name\": }");
     expect_manifests("a.json", "a.json: ");
     write_file("b.yaml", "name: a\nname: b\n");
-    expect_manifests("b.yaml", "b.yaml: line 2: a key is there twice");
+    expect_manifests("b.yaml", "b.yaml: line 2: duplicate key");
     write_file("c.json", "[1]");
     expect_manifests("c.json", "not a child's object");
     write_file("d.json", "\"text\"");

@@ -73,13 +73,13 @@ END_TEST
 
 START_TEST(what_is_not_understood_is_refused_with_its_line)
 {
-    expect_refused("a: 1\na: 2\n", "line 2: a key is there twice");
+    expect_refused("a: 1\na: 2\n", "line 2: duplicate key");
     expect_refused("a: !!int \"5\"", "line 1: tags");
     expect_refused("a: !mine {}", "tags");
     expect_refused("base: &b {x: 1}\na:\n  <<: *b\n", "line 3: merge keys");
     expect_refused("[a, b", "line");
-    expect_refused("? [a]\n: 1\n", "a key is not a text");
-    expect_refused("a: \"\\0\"", "zero byte");
+    expect_refused("? [a]\n: 1\n", "a key must be a string");
+    expect_refused("a: \"\\0\"", "NUL byte");
     expect_refused("a: \t- b\n\t- c", "line");
     expect_refused("\x01", "line");
     expect_refused("a: *unknown", "line");

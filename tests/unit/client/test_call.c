@@ -95,7 +95,7 @@ START_TEST(a_body_of_another_type_is_an_error)
     perform((struct call_request){.path = "/x", .response_type = &brood__group__descriptor});
     ck_assert_uint_eq(seen.response.status, 200);
     ck_assert_ptr_null(seen.message);
-    ck_assert(g_str_has_prefix(seen.error, "its answer is not understood: "));
+    ck_assert(g_str_has_prefix(seen.error, "invalid response: "));
 }
 END_TEST
 
@@ -124,7 +124,7 @@ END_TEST
 START_TEST(an_error_without_a_problem_document_is_described_by_its_status)
 {
     perform((struct call_request){.path = "/missing"});
-    ck_assert_str_eq(seen.error, "it answers with status 404");
+    ck_assert_str_eq(seen.error, "unexpected HTTP status 404");
     ck_assert_ptr_null(seen.response.problem.code);
 }
 END_TEST

@@ -354,7 +354,7 @@ START_TEST(a_response_longer_than_allowed_is_broken)
     send_to(&seen, (struct client_request){.method = "GET", .body_size_max = 1000}, url);
     run_until_done(&seen, 1);
     ck_assert_int_eq(seen.outcome, CLIENT_BROKEN);
-    ck_assert_str_eq(seen.error, "the answer is larger than allowed");
+    ck_assert_str_eq(seen.error, "the response exceeds the size limit");
     seen_close(&seen);
 }
 END_TEST

@@ -39,9 +39,9 @@ START_TEST(a_secret_is_long_enough_and_nobody_elses)
     expect_secret(path, "0123456789abcdef0123456789abcdef \r\n\n", 0600, NULL);
     expect_secret(path, "0123456789abcdef0123456789abcdef", 0640, NULL);
     expect_secret(path, "0123456789abcdef0123456789abcdef", 0604, "chmod");
-    expect_secret(path, "0123456789abcdef0123456789abcde\n", 0600, "32 bytes or more");
-    expect_secret(path, "", 0600, "32 bytes or more");
-    expect_secret(path, endless, 0600, "no more than");
+    expect_secret(path, "0123456789abcdef0123456789abcde\n", 0600, "at least 32 bytes");
+    expect_secret(path, "", 0600, "at least 32 bytes");
+    expect_secret(path, endless, 0600, "must not exceed");
     unlink(path);
     rmdir(directory);
 }
@@ -80,7 +80,7 @@ START_TEST(a_secret_that_is_half_written_replaces_none)
     ck_assert_ptr_eq(first, same);
     write_secret(path, OLD "\n" NEW);
     ck_assert_ptr_null(peer_secrets_read(path, first, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "half written"));
+    ck_assert_ptr_nonnull(strstr(error->message, "may be incomplete"));
     write_secret(path, OLD "\n" NEW "\n");
     GPtrArray *second = peer_secrets_read(path, first, NULL);
     ck_assert_ptr_nonnull(second);

@@ -105,29 +105,29 @@ END_TEST
 START_TEST(wrong_types_are_refused_with_their_field)
 {
     static const struct refusal refusals[] = {
-        {"[]", "", "an object is expected here, not an array"},
-        {"7", "", "an object is expected here, not a number"},
-        {"{'spec':'x'}", "/spec", "an object is expected here, not a string"},
-        {"{'spec':{'name':7}}", "/spec/name", "a string is expected here, not a number"},
+        {"[]", "", "must be an object, not an array"},
+        {"7", "", "must be an object, not a number"},
+        {"{'spec':'x'}", "/spec", "must be an object, not a string"},
+        {"{'spec':{'name':7}}", "/spec/name", "must be a string, not a number"},
         {"{'spec':{'command':'sleep  10'}}", "/spec/command",
-         "an array is expected here, not a string: write [\"sleep\",\"10\"]"},
+         "must be an array, not a string: write [\"sleep\",\"10\"]"},
         {"{'spec':{'command':'a | b'}}", "/spec/command", "write [\"/bin/sh\",\"-c\",\"a | b\"]"},
-        {"{'spec':{'command':['a',null]}}", "/spec/command/1", "a string is expected"},
+        {"{'spec':{'command':['a',null]}}", "/spec/command/1", "must be a string"},
         {"{'spec':{'command':['a',['b']]}}", "/spec/command/1", "not an array"},
-        {"{'spec':{'env':[]}}", "/spec/env", "an object is expected here, not an array"},
-        {"{'spec':{'env':{'a/b~c':1}}}", "/spec/env/a~1b~0c", "a string is expected"},
-        {"{'spec':{'env':{'A':null}}}", "/spec/env/A", "a string is expected here, not null"},
-        {"{'spec':{'ports':{'http':'80'}}}", "/spec/ports/http", "a whole number is expected"},
+        {"{'spec':{'env':[]}}", "/spec/env", "must be an object, not an array"},
+        {"{'spec':{'env':{'a/b~c':1}}}", "/spec/env/a~1b~0c", "must be a string"},
+        {"{'spec':{'env':{'A':null}}}", "/spec/env/A", "must be a string, not null"},
+        {"{'spec':{'ports':{'http':'80'}}}", "/spec/ports/http", "must be a whole number"},
         {"{'spec':{'backoff':{'max_ms':true}}}", "/spec/backoff/max_ms", "not true"},
-        {"{'spec':{'backoff':{'factor':'2'}}}", "/spec/backoff/factor", "a number is expected"},
+        {"{'spec':{'backoff':{'factor':'2'}}}", "/spec/backoff/factor", "must be a number"},
         {"{'spec':{'health':{'port':0}}}", "/spec/health/port", "0"},
         {"{'spec':{'health':{'port':1.5}}}", "/spec/health/port", "1.5"},
-        {"{'spec':{'health':{'port':true}}}", "/spec/health/port", "a port's label or its number"},
-        {"{'ready':1}", "/ready", "true or false is expected here, not a number"},
-        {"{'state':2}", "/state", "a string is expected here, not a number"},
+        {"{'spec':{'health':{'port':true}}}", "/spec/health/port", "a port label or a port number"},
+        {"{'ready':1}", "/ready", "must be true or false, not a number"},
+        {"{'state':2}", "/state", "must be a string, not a number"},
         {"{'started_at':5}", "/started_at", "a time such as"},
-        {"{'started_at':'yesterday'}", "/started_at", "'yesterday' is not a time"},
-        {"{'last_exit':{'at':''}}", "/last_exit/at", "is not a time"},
+        {"{'started_at':'yesterday'}", "/started_at", "invalid time 'yesterday'"},
+        {"{'last_exit':{'at':''}}", "/last_exit/at", "invalid time"},
     };
     expect_refusals(&brood__child__descriptor, refusals, G_N_ELEMENTS(refusals));
 }
@@ -156,16 +156,16 @@ END_TEST
 START_TEST(unknown_names_are_refused_with_a_suggestion)
 {
     static const struct refusal refusals[] = {
-        {"{'comand':[]}", "/comand", "there is no field 'comand' here; did you mean 'command'?"},
+        {"{'comand':[]}", "/comand", "unknown field 'comand'; did you mean 'command'?"},
         {"{'nmae':'x'}", "/nmae", "did you mean 'name'?"},
         {"{'shutdownms':1}", "/shutdownms", "did you mean 'shutdown_ms'?"},
         {"{'Name':'x'}", "/Name", "did you mean 'name'?"},
-        {"{'wealth':{}}", "/wealth", "there is no field 'wealth' here"},
-        {"{'':1}", "/", "there is no field '' here"},
-        {"{'backoff':{'max':1}}", "/backoff/max", "there is no field 'max' here"},
+        {"{'wealth':{}}", "/wealth", "unknown field 'wealth'"},
+        {"{'':1}", "/", "unknown field ''"},
+        {"{'backoff':{'max':1}}", "/backoff/max", "unknown field 'max'"},
         {"{'backoff':{'maxms':1}}", "/backoff/maxms", "did you mean 'max_ms'?"},
         {"{'restart':'allways'}", "/restart",
-         "'allways' is not known here; allowed: permanent, transient, temporary"},
+         "unknown value 'allways'; allowed: permanent, transient, temporary"},
         {"{'restart':'PERMANENT'}", "/restart", "allowed: permanent"},
         {"{'partition':''}", "/partition", "allowed: fence, hold"},
     };
@@ -189,9 +189,9 @@ END_TEST
 START_TEST(required_fields_are_asked_for)
 {
     static const struct refusal refusals[] = {
-        {"{}", "/name", "the field 'name' is missing"},
-        {"{'name':null}", "/name", "the field 'name' is missing"},
-        {"{'name':'web'}", "/kind", "the field 'kind' is missing"},
+        {"{}", "/name", "'name' is required"},
+        {"{'name':null}", "/name", "'name' is required"},
+        {"{'name':'web'}", "/kind", "'kind' is required"},
     };
     expect_refusals(&brood__child_request__descriptor, refusals, G_N_ELEMENTS(refusals));
 }
@@ -199,10 +199,9 @@ END_TEST
 
 START_TEST(fields_that_have_no_form_in_json_are_unknown)
 {
-    static const struct refusal in_oneof[] = {
-        {"{'put_child':{}}", "/put_child", "there is no field"}};
+    static const struct refusal in_oneof[] = {{"{'put_child':{}}", "/put_child", "unknown field"}};
     expect_refusals(&brood__command__descriptor, in_oneof, 1);
-    static const struct refusal bytes[] = {{"{'spec':'x'}", "/spec", "there is no field"}};
+    static const struct refusal bytes[] = {{"{'spec':'x'}", "/spec", "unknown field"}};
     expect_refusals(&brood__snapshot_child__descriptor, bytes, 1);
 }
 END_TEST

@@ -41,49 +41,49 @@ END_TEST
 
 START_TEST(what_is_not_json_is_refused)
 {
-    EXPECT_REFUSED("", "", "nothing was sent");
-    EXPECT_REFUSED("  \n", "", "nothing was sent");
+    EXPECT_REFUSED("", "", "the input is empty");
+    EXPECT_REFUSED("  \n", "", "the input is empty");
     EXPECT_REFUSED("{", "", "line 1");
-    EXPECT_REFUSED("{\"a\":1,}", "", "wrong here");
-    EXPECT_REFUSED("[1,]", "", "wrong here");
-    EXPECT_REFUSED("[1 2]", "", "wrong here");
-    EXPECT_REFUSED("{a:1}", "", "wrong here");
-    EXPECT_REFUSED("{'a':1}", "", "does not belong");
-    EXPECT_REFUSED("[1}", "", "wrong here");
-    EXPECT_REFUSED("]", "", "not opened");
-    EXPECT_REFUSED("nul", "", "wrong here");
-    EXPECT_REFUSED("True", "", "does not belong");
-    EXPECT_REFUSED("NaN", "", "does not belong");
-    EXPECT_REFUSED("// x\n{}", "", "does not belong");
-    EXPECT_REFUSED("\xef\xbb\xbf{}", "", "does not belong");
-    EXPECT_REFUSED("\v{}", "", "does not belong");
-    EXPECT_REFUSED("{}\0", "", "value 0");
-    EXPECT_REFUSED("\0", "", "value 0");
+    EXPECT_REFUSED("{\"a\":1,}", "", "syntax error");
+    EXPECT_REFUSED("[1,]", "", "syntax error");
+    EXPECT_REFUSED("[1 2]", "", "syntax error");
+    EXPECT_REFUSED("{a:1}", "", "syntax error");
+    EXPECT_REFUSED("{'a':1}", "", "unexpected character");
+    EXPECT_REFUSED("[1}", "", "syntax error");
+    EXPECT_REFUSED("]", "", "unmatched closing bracket");
+    EXPECT_REFUSED("nul", "", "syntax error");
+    EXPECT_REFUSED("True", "", "unexpected character");
+    EXPECT_REFUSED("NaN", "", "unexpected character");
+    EXPECT_REFUSED("// x\n{}", "", "unexpected character");
+    EXPECT_REFUSED("\xef\xbb\xbf{}", "", "unexpected character");
+    EXPECT_REFUSED("\v{}", "", "unexpected character");
+    EXPECT_REFUSED("{}\0", "", "NUL byte");
+    EXPECT_REFUSED("\0", "", "NUL byte");
 }
 END_TEST
 
 START_TEST(what_follows_the_document_is_refused)
 {
-    EXPECT_REFUSED("{} {}", "", "more follows after the document");
-    EXPECT_REFUSED("{}x", "", "more follows");
-    EXPECT_REFUSED("1,", "", "more follows");
+    EXPECT_REFUSED("{} {}", "", "unexpected data after the document");
+    EXPECT_REFUSED("{}x", "", "unexpected data");
+    EXPECT_REFUSED("1,", "", "unexpected data");
     EXPECT_REFUSED("{}\n{", "", "line 2, column 1");
 }
 END_TEST
 
 START_TEST(strings_are_utf8_without_control_characters)
 {
-    EXPECT_REFUSED("\"a", "", "not closed");
-    EXPECT_REFUSED("\"a\\", "", "not closed");
-    EXPECT_REFUSED("\"a\\\"", "", "not closed");
+    EXPECT_REFUSED("\"a", "", "unterminated string");
+    EXPECT_REFUSED("\"a\\", "", "unterminated string");
+    EXPECT_REFUSED("\"a\\\"", "", "unterminated string");
     EXPECT_REFUSED("\"a\nb\"", "", "control character");
     EXPECT_REFUSED("\"a\0b\"", "", "control character");
     EXPECT_REFUSED("\"a\\u0000b\"", "", "U+0000");
     EXPECT_REFUSED("{\"a\\u0000b\":1}", "", "U+0000");
-    EXPECT_REFUSED("\"\\x41\"", "", "wrong here");
-    EXPECT_REFUSED("\"\\u12\"", "", "wrong here");
-    EXPECT_REFUSED("\"\\ud800\"", "", "wrong here");
-    EXPECT_REFUSED("\"\\udc00\"", "", "wrong here");
+    EXPECT_REFUSED("\"\\x41\"", "", "syntax error");
+    EXPECT_REFUSED("\"\\u12\"", "", "syntax error");
+    EXPECT_REFUSED("\"\\ud800\"", "", "syntax error");
+    EXPECT_REFUSED("\"\\udc00\"", "", "syntax error");
     EXPECT_REFUSED("\"\xff\"", "", "UTF-8");
     EXPECT_REFUSED("\"\xc3\"", "", "UTF-8");
     EXPECT_REFUSED("\"\xc3", "", "UTF-8");
@@ -97,14 +97,14 @@ START_TEST(numbers_have_the_form_of_json_and_are_finite)
 {
     EXPECT_REFUSED("01", "", "begin with 0");
     EXPECT_REFUSED("-01", "", "begin with 0");
-    EXPECT_REFUSED("-", "", "needs a digit");
-    EXPECT_REFUSED("1.", "", "needs a digit");
-    EXPECT_REFUSED("1.e5", "", "needs a digit");
-    EXPECT_REFUSED("1e", "", "needs a digit");
-    EXPECT_REFUSED("+1", "", "does not belong");
-    EXPECT_REFUSED(".5", "", "does not belong");
-    EXPECT_REFUSED("0x10", "", "more follows");
-    EXPECT_REFUSED("1-2", "", "more follows");
+    EXPECT_REFUSED("-", "", "expected a digit");
+    EXPECT_REFUSED("1.", "", "expected a digit");
+    EXPECT_REFUSED("1.e5", "", "expected a digit");
+    EXPECT_REFUSED("1e", "", "expected a digit");
+    EXPECT_REFUSED("+1", "", "unexpected character");
+    EXPECT_REFUSED(".5", "", "unexpected character");
+    EXPECT_REFUSED("0x10", "", "unexpected data");
+    EXPECT_REFUSED("1-2", "", "unexpected data");
     EXPECT_REFUSED("1e999", "", "too large");
     EXPECT_REFUSED("{\"a\":[0,{\"b/c\":-1e999}]}", "/a/1/b~1c", "too large");
     EXPECT_REFUSED("1111111111111111111111111111111111111111111111111111111111111111111", "",
@@ -114,9 +114,9 @@ END_TEST
 
 START_TEST(a_key_given_twice_is_refused)
 {
-    EXPECT_REFUSED("{\"a\":1,\"a\":1}", "/a", "'a' is given twice");
-    EXPECT_REFUSED("[{\"b\":{\"x\":1,\"y~\":2,\"y~\":3}}]", "/0/b/y~0", "given twice");
-    EXPECT_REFUSED("{\"a\":1,\"\\u0061\":1}", "/a", "given twice");
+    EXPECT_REFUSED("{\"a\":1,\"a\":1}", "/a", "duplicate key 'a'");
+    EXPECT_REFUSED("[{\"b\":{\"x\":1,\"y~\":2,\"y~\":3}}]", "/0/b/y~0", "duplicate key");
+    EXPECT_REFUSED("{\"a\":1,\"\\u0061\":1}", "/a", "duplicate key");
 }
 END_TEST
 
@@ -132,7 +132,7 @@ START_TEST(a_key_given_twice_among_many_is_refused)
         g_string_truncate(text, size);
         g_string_append_printf(text, "\"key-%d\":1}", again);
         g_autofree char *field = g_strdup_printf("/key-%d", again);
-        expect_refused(text->str, text->len, field, "given twice");
+        expect_refused(text->str, text->len, field, "duplicate key");
     }
 }
 END_TEST
@@ -161,7 +161,7 @@ START_TEST(a_truncated_document_is_refused_wherever_it_ends)
     g_autofree char *whole =
         json_of("{'name':'web','command':['/bin/sh','\\u00e9'],'shutdown_ms':100,'env':{}}");
     for (size_t size = 1; size < strlen(whole); size++)
-        expect_refused(whole, size, "", "this is not JSON");
+        expect_refused(whole, size, "", "invalid JSON");
 }
 END_TEST
 

@@ -44,16 +44,16 @@ START_TEST(what_an_agent_is_not_told_makes_no_difference)
 END_TEST
 
 static const struct refusal refusals[] = {
-    {SPEC("{'A':471147}"), "/secrets/A", "a secret is a string"},
-    {SPEC("{'A':['471147']}"), "/secrets/A", "a secret is a string"},
-    {SPEC("{'A':{'471147':null}}"), "/secrets/A", "a secret is a string"},
-    {SPEC("{'A':{'set_at':'471147'}}"), "/secrets/A", "a secret is a string"},
-    {SPEC("{'A':{'value':'471147'}}"), "/secrets/A", "a secret is a string"},
+    {SPEC("{'A':471147}"), "/secrets/A", "a secret must be a string"},
+    {SPEC("{'A':['471147']}"), "/secrets/A", "a secret must be a string"},
+    {SPEC("{'A':{'471147':null}}"), "/secrets/A", "a secret must be a string"},
+    {SPEC("{'A':{'set_at':'471147'}}"), "/secrets/A", "a secret must be a string"},
+    {SPEC("{'A':{'value':'471147'}}"), "/secrets/A", "a secret must be a string"},
     {SPEC("'A=471147'"), "/secrets", "an object"},
     {SPEC("{'A=471147':null}"), "/secrets", "'='"},
     {SPEC("{'BROOD_A':'471147'}"), "/secrets/BROOD_A", "reserved"},
     {SPEC("{'A':'471147'},'env':{'A':'x'}"), "/env/A", "also a secret"},
-    {SPEC("{'A':{'set':true}}"), "/secrets/A", "no secret 'A' to keep"},
+    {SPEC("{'A':{'set':true}}"), "/secrets/A", "no stored secret 'A' to keep"},
 };
 
 START_TEST(a_refusal_names_the_field_and_quotes_no_value)

@@ -67,7 +67,7 @@ START_TEST(names_are_short_and_plain)
         ck_assert_msg(!name_is_valid(bad[i]), "%s", bad[i]);
         ck_assert(!name_check(bad[i], "/name", &fault));
         ck_assert_str_eq(fault.field, "/name");
-        ck_assert_ptr_nonnull(strstr(fault.detail, "is not a name"));
+        ck_assert_ptr_nonnull(strstr(fault.detail, "invalid name"));
     }
     struct fault fault;
     ck_assert(!name_check(NULL, "/to", &fault));
@@ -110,25 +110,25 @@ END_TEST
 START_TEST(bad_processes_are_refused)
 {
     static const struct refusal refusals[] = {
-        {"'name':null", "/name", "a name is missing"},
-        {"'name':'Web'", "/name", "'Web' is not a name"},
-        {"'name':'a\\u0007b'", "/name", "is not a name"},
-        {"'supervisor':'no good'", "/supervisor", "'no good' is not a name"},
-        {"'supervisor':''", "/supervisor", "is not a name"},
-        {"'command':[]", "/command", "a command is missing"},
-        {"'command':null", "/command", "a command is missing"},
+        {"'name':null", "/name", "a name is required"},
+        {"'name':'Web'", "/name", "invalid name 'Web'"},
+        {"'name':'a\\u0007b'", "/name", "invalid name"},
+        {"'supervisor':'no good'", "/supervisor", "invalid name 'no good'"},
+        {"'supervisor':''", "/supervisor", "invalid name"},
+        {"'command':[]", "/command", "'command' is required"},
+        {"'command':null", "/command", "'command' is required"},
         {"'command':['']", "/command/0", "the program's name is empty"},
         {"'env':{'':'x'}", "/env/", "is empty"},
-        {"'env':{'A=B':'x'}", "/env/A=B", "'A=B' cannot be the name"},
+        {"'env':{'A=B':'x'}", "/env/A=B", "invalid environment variable name 'A=B'"},
         {"'env':{'A\\u0001':'x'}", "/env/A\x01", "control characters are not allowed"},
         {"'env':{'BROOD_X/~':'x'}", "/env/BROOD_X~1~0", "reserved"},
         {"'cwd':'srv'", "/cwd", "'srv' is not an absolute path"},
         {"'cwd':''", "/cwd", "absolute path"},
-        {"'user':''", "/user", "cannot be empty"},
+        {"'user':''", "/user", "must not be empty"},
         {"'user':'a\\u0001b'", "/user", "control characters"},
         {"'umask':''", "/umask", "1 to 4 octal digits"},
         {"'umask':'00022'", "/umask", "1 to 4 octal digits"},
-        {"'umask':'0080'", "/umask", "'0080' is not a umask"},
+        {"'umask':'0080'", "/umask", "invalid umask '0080'"},
         {"'umask':'-1'", "/umask", "octal"},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
@@ -139,14 +139,14 @@ END_TEST
 START_TEST(bad_lives_are_refused)
 {
     static const struct refusal refusals[] = {
-        {"'success_exit_codes':[0,256]", "/success_exit_codes/1", "256 is not an exit code"},
-        {"'success_signals':['SIGTERM','TERM']", "/success_signals/1", "not a signal"},
-        {"'success_exit_codes':[-1]", "/success_exit_codes/0", "0 to 255"},
+        {"'success_exit_codes':[0,256]", "/success_exit_codes/1", "invalid exit code 256"},
+        {"'success_signals':['SIGTERM','TERM']", "/success_signals/1", "invalid signal"},
+        {"'success_exit_codes':[-1]", "/success_exit_codes/0", "between 0 and 255"},
         {"'shutdown_ms':-2", "/shutdown_ms", "-2, but must be between -1 and 2592000000"},
         {"'shutdown_ms':2592000001", "/shutdown_ms", "(30 days)"},
-        {"'stop_signal':'TERM'", "/stop_signal", "'TERM' is not a signal"},
-        {"'stop_signal':'15'", "/stop_signal", "not a signal"},
-        {"'stop_signal':''", "/stop_signal", "not a signal"},
+        {"'stop_signal':'TERM'", "/stop_signal", "invalid signal 'TERM'"},
+        {"'stop_signal':'15'", "/stop_signal", "invalid signal"},
+        {"'stop_signal':''", "/stop_signal", "invalid signal"},
         {"'backoff':{'initial_ms':-1}", "/backoff/initial_ms", "between 0 and"},
         {"'backoff':{'factor':0.99}", "/backoff/factor", "0.99, but must be between 1 and 100"},
         {"'backoff':{'factor':100.5}", "/backoff/factor", "between 1 and 100"},
@@ -161,34 +161,34 @@ START_TEST(bad_lives_are_refused)
         {"'restart_limit':{'within_ms':-5}", "/restart_limit/within_ms", "-5"},
         {"'ready':{'stable_ms':-1}", "/ready/stable_ms", "between 0"},
         {"'ready':{'timeout_ms':0}", "/ready/timeout_ms", "between 1 and 86400000"},
-        {"'ready':{'type':'http'}", "/ready/port", "a port is missing"},
-        {"'ready':{'type':'tcp','port':'web'}", "/ready/port", "'web' is neither a label"},
-        {"'ready':{'type':'tcp','port':''}", "/ready/port", "neither a label"},
-        {"'ready':{'type':'tcp','port':'65536'}", "/ready/port", "neither a label"},
-        {"'ready':{'type':'tcp','port':'080808'}", "/ready/port", "neither a label"},
-        {"'ready':{'type':'tcp','port':80,'path':'/x'}", "/ready/path", "for the type http"},
-        {"'ready':{'type':'notify','port':80}", "/ready/port", "for the type http or tcp"},
-        {"'ready':{'port':80}", "/ready/port", "for the type http or tcp"},
+        {"'ready':{'type':'http'}", "/ready/port", "'port' is required"},
+        {"'ready':{'type':'tcp','port':'web'}", "/ready/port", "invalid port 'web'"},
+        {"'ready':{'type':'tcp','port':''}", "/ready/port", "must be a label from 'ports'"},
+        {"'ready':{'type':'tcp','port':'65536'}", "/ready/port", "must be a label from 'ports'"},
+        {"'ready':{'type':'tcp','port':'080808'}", "/ready/port", "must be a label from 'ports'"},
+        {"'ready':{'type':'tcp','port':80,'path':'/x'}", "/ready/path", "only with type http"},
+        {"'ready':{'type':'notify','port':80}", "/ready/port", "only with type http or tcp"},
+        {"'ready':{'port':80}", "/ready/port", "only with type http or tcp"},
         {"'ready':{'type':'http','port':80,'path':'x'}", "/ready/path", "must begin with '/'"},
-        {"'ready':{'type':'http','port':80,'path':'/a b'}", "/ready/path", "'/a b' is not a path"},
-        {"'ready':{'type':'http','port':80,'path':'/\\r\\n'}", "/ready/path", "is not a path"},
-        {"'ready':{'type':'http','port':80,'host':'a\\r\\nb'}", "/ready/host", "is not a host"},
-        {"'ready':{'type':'tcp','port':80,'host':'a'}", "/ready/host", "for the type http"},
-        {"'ready':{'type':'command'}", "/ready/command", "a command is missing"},
-        {"'ready':{'command':['x']}", "/ready/command", "for the type command"},
-        {"'health':{'port':80,'host':''}", "/health/host", "is not a host"},
+        {"'ready':{'type':'http','port':80,'path':'/a b'}", "/ready/path", "invalid path '/a b'"},
+        {"'ready':{'type':'http','port':80,'path':'/\\r\\n'}", "/ready/path", "invalid path"},
+        {"'ready':{'type':'http','port':80,'host':'a\\r\\nb'}", "/ready/host", "invalid host"},
+        {"'ready':{'type':'tcp','port':80,'host':'a'}", "/ready/host", "only with type http"},
+        {"'ready':{'type':'command'}", "/ready/command", "'command' is required"},
+        {"'ready':{'command':['x']}", "/ready/command", "only with type command"},
+        {"'health':{'port':80,'host':''}", "/health/host", "invalid host"},
         {"'health':{'port':80,'start_period_ms':-1}", "/health/start_period_ms", "between 0 and"},
         {"'health':{'type':'notify','start_period_ms':1}", "/health/start_period_ms",
-         "for the type http, tcp or exec"},
-        {"'health':{'path':'/x'}", "/health/port", "a port is missing"},
-        {"'health':{'type':'exec'}", "/health/command", "a command is missing"},
-        {"'health':{'type':'exec','command':['']}", "/health/command", "a command is missing"},
-        {"'health':{'port':80,'command':['x']}", "/health/command", "for the type exec"},
-        {"'health':{'type':'notify','port':80}", "/health/port", "for the type http or tcp"},
+         "only with type http, tcp or exec"},
+        {"'health':{'path':'/x'}", "/health/port", "'port' is required"},
+        {"'health':{'type':'exec'}", "/health/command", "'command' is required"},
+        {"'health':{'type':'exec','command':['']}", "/health/command", "'command' is required"},
+        {"'health':{'port':80,'command':['x']}", "/health/command", "only with type exec"},
+        {"'health':{'type':'notify','port':80}", "/health/port", "only with type http or tcp"},
         {"'health':{'port':80,'interval_ms':99}", "/health/interval_ms", "between 100 and"},
         {"'health':{'port':80,'timeout_ms':0}", "/health/timeout_ms", "between 1 and"},
         {"'health':{'port':80,'failures':0}", "/health/failures", "between 1 and 1000"},
-        {"'time_limit_ms':5", "/time_limit_ms", "only a job"},
+        {"'time_limit_ms':5", "/time_limit_ms", "only for a job"},
         {"'retries':101", "/retries", "100"},
         {"'restart':'temporary','time_limit_ms':0", "/time_limit_ms", "between 1"},
         {"'restart':'temporary','retries':101", "/retries", "100"},
@@ -205,22 +205,22 @@ END_TEST
 START_TEST(bad_places_are_refused)
 {
     static const struct refusal refusals[] = {
-        {"'ports':{'HTTP':1}", "/ports/HTTP", "'HTTP' is not a port's label"},
-        {"'ports':{'':1}", "/ports/", "not a port's label"},
-        {"'ports':{'a.b':1}", "/ports/a.b", "not a port's label"},
+        {"'ports':{'HTTP':1}", "/ports/HTTP", "invalid port label 'HTTP'"},
+        {"'ports':{'':1}", "/ports/", "invalid port label"},
+        {"'ports':{'a.b':1}", "/ports/a.b", "invalid port label"},
         {"'ports':{'abcdefghijklmnopqrstuvwxyz0123456':1}",
          "/ports/abcdefghijklmnopqrstuvwxyz0123456", "1 to 32"},
-        {"'ports':{'http':65536}", "/ports/http", "65536 is not a port"},
+        {"'ports':{'http':65536}", "/ports/http", "invalid port 65536"},
         {"'ports':{'a-b':1,'a_b':2}", "/ports/a_b", "same environment variable"},
-        {"'groups':['ok','Not OK']", "/groups/1", "'Not OK' is not a name"},
-        {"'meta':{'':'x'}", "/meta/", "cannot be a key"},
+        {"'groups':['ok','Not OK']", "/groups/1", "invalid name 'Not OK'"},
+        {"'meta':{'':'x'}", "/meta/", "invalid key"},
         {"'meta':{'a\\u0001':'x'}", "/meta/a\x01", "control characters"},
         {"'placement':{'require':['zone = a']}", "/placement/require/0",
-         "'zone = a' is not a constraint: allowed are 'label == value'"},
-        {"'placement':{'prefer':['a','']}", "/placement/prefer/1", "not a constraint"},
+         "invalid constraint 'zone = a': the allowed forms are 'label == value'"},
+        {"'placement':{'prefer':['a','']}", "/placement/prefer/1", "invalid constraint"},
         {"'placement':{'apart_from':['web','groups:a']}", "/placement/apart_from/1",
-         "neither 'group:NAME' nor"},
-        {"'placement':{'apart_from':['group:']}", "/placement/apart_from/0", "neither"},
+         "must be 'group:NAME' or"},
+        {"'placement':{'apart_from':['group:']}", "/placement/apart_from/0", "invalid entry"},
         {"'limits':{'nofile':3}", "/limits/nofile", "between 16 and"},
         {"'limits':{'nofile':9007199254740992}", "/limits/nofile", "between 16 and"},
         {"'limits':{'memory_bytes':1048575}", "/limits/memory_bytes", "between 1048576 and"},
@@ -285,13 +285,13 @@ START_TEST(there_is_a_limit_to_how_long)
         const char *format, *field, *sentence;
         size_t limit;
     } texts[] = {
-        {"'description':'%s'", "/description", "1024 are allowed", LIMIT_TEXT_BYTES},
-        {"'meta':{'k':'%s'}", "/meta/k", "1024 are allowed", LIMIT_TEXT_BYTES},
-        {"'user':'%s'", "/user", "256 are allowed", 256},
-        {"'cwd':'/%s'", "/cwd", "4095 are allowed", 4094},
+        {"'description':'%s'", "/description", "exceeds the limit of 1024", LIMIT_TEXT_BYTES},
+        {"'meta':{'k':'%s'}", "/meta/k", "exceeds the limit of 1024", LIMIT_TEXT_BYTES},
+        {"'user':'%s'", "/user", "exceeds the limit of 256", 256},
+        {"'cwd':'/%s'", "/cwd", "exceeds the limit of 4095", 4094},
         /* "/bin/true" and "A=", each with a NUL behind it. */
-        {"'env':{'A':'%s'}", "/command", "65536 are allowed", LIMIT_EXEC_BYTES - 13},
-        {"'command':['%s']", "/command", "65536 are allowed", LIMIT_EXEC_BYTES - 1},
+        {"'env':{'A':'%s'}", "/command", "exceeds the limit of 65536", LIMIT_EXEC_BYTES - 13},
+        {"'command':['%s']", "/command", "exceeds the limit of 65536", LIMIT_EXEC_BYTES - 1},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(texts); i++) {
         g_auto(GStrv) parts = g_strsplit(texts[i].format, "%s", 2);
@@ -310,7 +310,7 @@ START_TEST(a_spec_has_a_greatest_size)
 {
     g_autofree char *blanks = g_strnfill(LIMIT_SPEC_BYTES, ' ');
     g_autofree char *text = g_strdup_printf("'placement':{'require':['a%s']}", blanks);
-    struct refusal refusal = {text, "", "262144 are allowed"};
+    struct refusal refusal = {text, "", "exceeds the limit of 262144"};
     expect_refused(&refusal);
 }
 END_TEST

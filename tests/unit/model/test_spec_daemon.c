@@ -21,11 +21,12 @@ static const struct refusal refusals[] = {
     {"'process':{'rlimits':{'cores':'1'}}", "/process/rlimits/cores", "resource"},
     {"'process':{'rlimits':{'core':'2:1'}}", "/process/rlimits/core", "SOFT"},
     {"'sandbox':{'read_only':['usr']}", "/sandbox/read_only/0", "absolute"},
-    {"'hooks':{'stop':[{}]}", "/hooks/stop/0/command", "missing"},
+    {"'hooks':{'stop':[{}]}", "/hooks/stop/0/command", "is required"},
     {"'reload':{'commands':[{'command':['a'],'timeout_ms':0}]}", "/reload/commands/0/timeout_ms",
      "between"},
     {"'reload':{'signal':'HUP'}", "/reload/signal", "signal"},
-    {"'reload':{'config_version':'1'}", "/reload/config_version", "signal or commands"},
+    {"'reload':{'config_version':'1'}", "/reload/config_version",
+     "'reload.signal' or 'reload.commands'"},
 };
 
 START_TEST(a_bad_value_is_refused_by_its_field)

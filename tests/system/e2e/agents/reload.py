@@ -97,9 +97,9 @@ def a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
                 expect_failure(cluster, f"cannot run the installed program {path}")
     certificate, _ = cluster.authority.files("agent", "n1")
     with replaced(certificate, "nonsense"):
-        expect_failure(cluster, "holds no certificate")
+        expect_failure(cluster, "contains no usable certificate")
     cluster.clock_step.write_text("-86400")
-    expect_failure(cluster, "would refuse this process")
+    expect_failure(cluster, "cannot use certificate")
     cluster.clock_step.write_text("0")
     settings = pathlib.Path(cluster.directory, "agent.conf")
     settings.write_text(f"data-dir = {cluster.data}/agent-n1\nwieght = 2\n")

@@ -521,7 +521,7 @@ def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluste
             if answer.status == 400:
                 problem = answer.json
                 unknown = (
-                    "there is no field" in problem["detail"]
+                    "unknown field" in problem["detail"]
                     and field
                     and not field.endswith("unheard_of")
                 )

@@ -269,4 +269,4 @@ def a_script_from_windows_says_so(cluster):
     script = write_program(cluster, "script", "#!/bin/sh\r\necho working\r\n")
     cluster.put({"name": "script", "command": [script]}, wait=None)
     child = cluster.wait_state("script", "failed")
-    expect("end as on Windows" in child["reason"], f"reason: {child['reason']}")
+    expect("Windows line endings" in child["reason"], f"reason: {child['reason']}")

@@ -173,7 +173,7 @@ def artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     outside.mkdir()
     wrong = dict(origin.offer(program(2)), sha256="0" * 64)
     for artifact, words in (
-        (wrong, f"its sha256 is {sum_of(program(2))}"),
+        (wrong, f"the sha256 is {sum_of(program(2))}"),
         (dict(wrong, url=origin.url + "/plain/nothing"), "HTTP status 404"),
         (dict(wrong, url="http://127.0.0.1:1/run"), "connect"),
         (origin.offer(b"just some text", unpack=True), "cannot unpack the archive: "),

@@ -196,7 +196,7 @@ def check_client_certificates(cluster, foreign):
         (authority.files("agent", "n1"), 200, 403, ""),
         ((), 200, 401, ""),
         (authority.issue("client", "server-1"), 200, 403, ""),
-        (foreign.issue("server", 1), 401, 401, "no authority"),
+        (foreign.issue("server", 1), 401, 401, "not signed by a CA"),
         (issue_shifted(cluster, -YEAR_S, "old"), 401, 401, "has expired: valid from"),
         (issue_shifted(cluster, YEAR_S, "early"), 401, 401, "not valid yet"),
         (long_chain, 401, 401, "more than 8"),
@@ -223,16 +223,16 @@ def check_own_files(cluster, foreign):
         return ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]
 
     for words, files in (
-        ("holds no certificate", (cut, key)),
+        ("contains no usable certificate", (cut, key)),
         ("is larger than", (large, key)),
-        ("holds no key", (good, good)),
+        ("contains no usable private key", (good, good)),
         ("does not belong", (good, foreign.files("server", 1)[1])),
         ("wrong order", (backwards, key)),
         ("lacks digitalSignature", issue_by_openssl(cluster, "P-256", "keyAgreement")),
         ("handshake fails", issue_by_openssl(cluster, "P-224", "digitalSignature")),
-        ("no authority", foreign.files("server", 1)),
-        ("not for its id", authority.issue("server", 2)),
-        ("not for its id", authority.issue("agent", "server-1")),
+        ("not signed by a CA", foreign.files("server", 1)),
+        ("does not match its id", authority.issue("server", 2)),
+        ("does not match its id", authority.issue("agent", "server-1")),
     ):
         expect_refused(cluster, words, *server, "127.0.0.1:1", *flags(*files))
     expect_refused(cluster, "--host 127.0.0.9", *server, "127.0.0.9:1", *flags(good, key))
@@ -240,7 +240,7 @@ def check_own_files(cluster, foreign):
     for seconds, words in ((YEAR_S, "has expired"), (-YEAR_S, "is not valid yet")):
         expect_refused(
             cluster,
-            "the clock here says",
+            "the local clock shows",
             *server,
             "127.0.0.1:1",
             *flags(good, key),
@@ -260,8 +260,8 @@ def check_own_files(cluster, foreign):
         expect_refused(cluster, "or --insecure", *server, "192.0.2.1:1", *more)
         expect_refused(cluster, "or --insecure", *agent, "--http", "0.0.0.0:0", *more)
     for words, url, *trust in (
-        ["signed by an authority that this system trusts; give", cluster.url()],
-        ["signed by an authority in --cacert", cluster.url(), "--cacert", foreign.ca],
+        ["signed by a CA that this system trusts; specify", cluster.url()],
+        ["signed by a CA in --cacert", cluster.url(), "--cacert", foreign.ca],
         ["for this host", f"https://other.localhost:{cluster.port}", "--cacert", authority.ca],
     ):
         expect_refused(cluster, f"its certificate is not {words}", "-s", url, *trust, "ps")
@@ -386,8 +386,10 @@ def tls_answers_each_bad_certificate_with_its_reason(cluster):
     os.truncate(cluster.authority.files("server", 1)[0], 300)
     wait_until(
         "a cut file is refused",
-        lambda: "holds no certificate" in alarms(cluster).get("credentials_refused", "")
-        and re.search("previous credentials.*holds no certificate", cluster.server(1).log_text()),
+        lambda: "contains no usable certificate" in alarms(cluster).get("credentials_refused", "")
+        and re.search(
+            "previous credentials.*contains no usable certificate", cluster.server(1).log_text()
+        ),
         10 * cluster.slow,
         0.1,
     )
@@ -405,7 +407,8 @@ def an_agents_unusable_files_are_an_alarm_until_they_are_corrected(cluster):
     os.truncate(cluster.authority.files("agent", "n1")[0], 300)
     wait_until(
         "the leader raises the alarm",
-        lambda: "holds no certificate" in alarms(cluster).get("agent_credentials_refused", ""),
+        lambda: "contains no usable certificate"
+        in alarms(cluster).get("agent_credentials_refused", ""),
         10 * cluster.slow,
         0.1,
     )
@@ -732,7 +735,7 @@ def tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(cluster):
         expect_equal(
             [failure for writer in writers for failure in writer.failures][:3], [], "failed writes"
         )
-        expect_answer(stolen, "/livez", 401, "no authority")
+        expect_answer(stolen, "/livez", 401, "not signed by a CA")
 
         # Raft's connections outlast a change, so a restart shows that the new files are good there
         # too.
@@ -807,7 +810,9 @@ def a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(cluste
     server = cluster.programs["older"] = Server(cluster, 1, address, [address], name="older")
     server.flags = ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]
     for more in (["--tokens"], ["--http", "192.0.2.1:1"]):
-        expect_refused(cluster, "not for its address", *server.arguments[1:], *server.flags, *more)
+        expect_refused(
+            cluster, "does not match its address", *server.arguments[1:], *server.flags, *more
+        )
     server.start()
     wait_until("it takes a plain write", lambda: server.put("web"), 10 * cluster.slow)
     expect("protects only Raft traffic" in server.log_text(), "it gives no warning")
