@@ -22,7 +22,7 @@ bool address_split(const char *address, char host[ADDRESS_HOST_SIZE], char port[
     }
     size_t size = (size_t)(to - from);
     if (size == 0 || size >= ADDRESS_HOST_SIZE) return false;
-    /* Without brackets nobody could tell an IPv6 address's last part from a port. */
+    /* Without brackets, the last part of an IPv6 address looks like a port. */
     if (!bracketed && memchr(from, ':', size) != NULL) return false;
     memcpy(host, from, size);
     host[size] = '\0';

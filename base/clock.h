@@ -1,4 +1,5 @@
-/* clock.h — the time, for shells; pure code is given it. libc alone; any thread. */
+/* clock.h — reads the clocks. Pure code receives the time as an argument instead. libc only; any
+ * thread. */
 #ifndef BROOD_BASE_CLOCK_H
 #define BROOD_BASE_CLOCK_H
 
@@ -12,13 +13,14 @@ static inline uint64_t clock_read_ms(clockid_t clock)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* The clock of leases. Unlike those of GLib and libuv, it goes on while the machine sleeps. */
+/* The clock for leases. Unlike the clocks of GLib and libuv, it advances while the machine is
+ * suspended. */
 static inline uint64_t clock_boot_ms(void)
 {
     return clock_read_ms(CLOCK_BOOTTIME);
 }
 
-/* Since 1970. It may jump: for people to read, never to end a lease by. */
+/* Milliseconds since 1970. This clock may jump, so never use it to expire a lease. */
 static inline uint64_t clock_wall_ms(void)
 {
     return clock_read_ms(CLOCK_REALTIME);

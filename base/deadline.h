@@ -20,7 +20,8 @@ struct deadline {
 
 void deadline_open(struct deadline *deadline, uv_loop_t *loop, void (*expired)(void *data),
                    void *data);
-/* Replaces what was set before; UINT64_MAX stops it. `expired` always comes from the loop. */
+/* Replaces the previous due time; UINT64_MAX stops the timer. `expired` is always called from the
+ * loop. */
 void deadline_set(struct deadline *deadline, uint64_t due_ms);
 /* The struct must live until the loop's next turn. */
 void deadline_close(struct deadline *deadline);

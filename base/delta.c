@@ -19,12 +19,13 @@ static void put_literal(GByteArray *bytes, const uint8_t *literal, size_t size)
     g_byte_array_append(bytes, literal, (guint)size);
 }
 
-/* A delta in the making, and the parts of base and `wanted` between their common ends. */
+/* A delta being built, and the ranges of `base` and `wanted` between their common prefix and
+ * suffix. */
 struct maker {
     GByteArray *delta;
     const uint8_t *base, *wanted;
     size_t begin, base_end, wanted_end;
-    size_t covered; /* bytes of `wanted` that the delta gives so far */
+    size_t covered; /* bytes of `wanted` that the delta covers so far */
 };
 
 static void put_run(struct maker *maker, size_t at, size_t from, size_t size)
@@ -61,7 +62,7 @@ static void put_inner_runs(struct maker *maker)
     }
 }
 
-/* Most changes are in one place, so what both begin and end with is not searched. */
+/* Most changes are in one place, so the common prefix and suffix are not searched. */
 GByteArray *delta_make(const uint8_t *base, size_t base_size, const uint8_t *wanted,
                        size_t wanted_size)
 {

@@ -9,7 +9,7 @@
 
 #define HASH_INIT UINT64_C(0xcbf29ce484222325)
 
-/* Goes on from `hash`: HASH_INIT, or an earlier result. */
+/* Continues from `hash`, which is HASH_INIT, or an earlier result. */
 static inline uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t size)
 {
     for (size_t i = 0; i < size; i++)
@@ -18,7 +18,7 @@ static inline uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t size)
     return hash;
 }
 
-/* Without its NUL. */
+/* Hashes `text` without its terminating NUL. */
 static inline uint64_t hash_string(uint64_t hash, const char *text)
 {
     return hash_bytes(hash, text, strlen(text));

@@ -4,10 +4,10 @@
 
 #define POLL_MS 400
 #define BURST_MS 20  /* of processor time between two ticks */
-#define CALM_SHARE 4 /* a burst is over when the load has fallen to this part of its peak */
+#define CALM_SHARE 4 /* a burst ends when the load falls to 1/CALM_SHARE of its peak */
 
-/* Under a steady load nothing is trimmed: the pages would be needed again at once. Another thread
- * would not spare the loop the wait, because malloc_trim holds the heap's lock. */
+/* Under a steady load nothing is trimmed: the pages would be needed again at once. Trimming in
+ * another thread would still block the loop, because malloc_trim holds the heap's lock. */
 static void on_tick(uv_timer_t *timer)
 {
     struct heap_trim *trim = timer->data;
@@ -17,7 +17,7 @@ static void on_tick(uv_timer_t *timer)
         malloc_trim(0);
         trim->peak_ms = spent_ms;
     }
-    trim->used_ms = clock_read_ms(CLOCK_PROCESS_CPUTIME_ID); /* a trim is no burst */
+    trim->used_ms = clock_read_ms(CLOCK_PROCESS_CPUTIME_ID); /* do not count the trim as load */
 }
 
 void heap_trim_open(struct heap_trim *trim, uv_loop_t *loop)

@@ -1,6 +1,5 @@
-/* heap_trim.h — returns free memory to the kernel when a burst of work is over. glibc does so only
- * for the top of a heap, and what a burst has freed lies between what it has kept. Loop thread
- * only. */
+/* heap_trim.h — returns free memory to the kernel after a burst of work. glibc does so only for the
+ * top of a heap, but freed memory is scattered between live allocations. Loop thread only. */
 #ifndef BROOD_BASE_HEAP_TRIM_H
 #define BROOD_BASE_HEAP_TRIM_H
 

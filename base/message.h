@@ -11,9 +11,10 @@ void *message_new(const ProtobufCMessageDescriptor *descriptor);
 void *message_copy(const ProtobufCMessage *message);
 /* Frees a message that is new, copied, unpacked or decoded, and all that it owns. Accepts NULL. */
 void message_free(void *message);
-/* Its `*size` bytes, never NULL; the caller frees them with g_free. */
+/* Returns the packed message (`*size` bytes), never NULL; the caller frees it with g_free. */
 uint8_t *message_pack(const ProtobufCMessage *message, size_t *size);
-/* Two of one type have the same bytes: a default that is set differs from one that is left out. */
+/* Whether two messages of the same type pack to the same bytes. A field that is set to its default
+ * differs from an unset one. */
 bool message_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 
 /* Sets each field of `to` that `from`, a message of another type, has with the same name and type.

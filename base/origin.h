@@ -9,12 +9,13 @@
  * header that begins with "Sec-" (Fetch Standard, "forbidden request-header"). */
 #define ORIGIN_PROGRAM_HEADER "Sec-Brood-Program"
 
-/* Against DNS rebinding, where a page's own name comes to point at this machine. Known are
- * addresses, localhost, and `names` (NULL at the end, or NULL), which may have a port and begin
- * with "*.". No public name lacks a dot, so such a name is known too, unless a page is asking. */
+/* Protects against DNS rebinding, where a page's own name is made to resolve to this machine.
+ * Accepts IP addresses, localhost, and `names` (NULL-terminated, or NULL), which may have a port
+ * and begin with "*.". A name without a dot cannot be public, so it is accepted too, unless the
+ * request has an Origin. */
 bool origin_host_is_known(const char *host, const char *origin, const char *const *names);
 
-/* Against cross-site requests: is Origin absent, or the site in Host? */
+/* Protects against cross-site requests. Returns true if Origin is absent or matches Host. */
 bool origin_is_same(const char *origin, const char *host);
 /* A proxy may pass on Host without its port (nginx's $host). Is Origin that host with a port, and
  * does the browser confirm that the page is of the origin to which it sent the request? */

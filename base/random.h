@@ -1,5 +1,5 @@
-/* random.h — text that nobody else has or can guess, from the kernel's random bytes. Any thread.
- * The caller frees it; NULL with an error. */
+/* random.h — unique, unguessable strings from the kernel's random bytes. Any thread. The caller
+ * frees it; NULL with an error. */
 #ifndef BROOD_BASE_RANDOM_H
 #define BROOD_BASE_RANDOM_H
 
@@ -10,9 +10,10 @@
 
 /* `size` bytes, at most RANDOM_SECRET_BYTES, in hexadecimal. */
 char *random_hex_new(size_t size, GError **error);
-/* RANDOM_ID_BYTES of them. */
+/* RANDOM_ID_BYTES random bytes, in hexadecimal. */
 char *random_id_new(GError **error);
-/* The secret of a token: "brood_", by which a scanner finds a leaked one, and 256 bits. */
+/* The secret of a token: the prefix "brood_", which lets scanners find leaked tokens, and 256
+ * random bits. */
 char *random_secret_new(GError **error);
 
 #endif

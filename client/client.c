@@ -13,14 +13,14 @@
 #define CONNECT_TIMEOUT_DEFAULT_MS 2000
 #define BODY_SIZE_MAX_DEFAULT (64u * 1024 * 1024)
 #define CONNECTIONS_KEPT 256
-#define HANDLES_KEPT 64 /* easy handles without work, so that a request allocates little */
+#define HANDLES_KEPT 64 /* idle easy handles, so that a request allocates little */
 
 /* libcurl must not be entered from its own callbacks. Requests made there are therefore recorded
  * (`state`, `resume_wanted`, `work`), and client_settle carries them out as soon as libcurl has
  * returned. `inside` is nonzero while libcurl is running. */
 enum call_state {
     CALL_QUEUED,  /* to be given to libcurl */
-    CALL_RUNNING, /* libcurl has it */
+    CALL_RUNNING, /* added to the multi handle */
     CALL_DEAD,    /* `done` has been called; to be removed from libcurl and freed */
 };
 
@@ -41,11 +41,11 @@ struct client_call {
     bool sent;         /* the request may have left this machine */
     bool repeatable;
     bool https;
-    bool found_dead;   /* the connection that libcurl chose: it starts over, with another */
+    bool found_dead;   /* the chosen connection was closed; retry on another one */
     int opened_fds[2]; /* its newest sockets for IPv4 and IPv6, until one is used; -1: none */
-    bool keeps_chain;  /* it is repeated to get the dates of a certificate that was refused */
+    bool keeps_chain;  /* the call is repeated to get the dates of a rejected certificate */
     bool resume_wanted;
-    bool reauthorizes; /* its token was refused, and has been replaced: it starts over */
+    bool reauthorizes; /* its token was rejected and has been replaced; retry */
     bool too_large;
     bool untrusted; /* see client_response */
     char error[CURL_ERROR_SIZE];
@@ -110,7 +110,7 @@ static bool call_has_old_token(struct client_call *call)
     return true;
 }
 
-/* Only while libcurl does not have the call. */
+/* The call must not be in the multi handle. */
 static void call_replace_token(struct client_call *call)
 {
     struct curl_slist *list = curl_slist_append(NULL, call->client->authorization);
@@ -471,7 +471,7 @@ struct client *client_open(uv_loop_t *loop, GError **error)
                   "cannot start the HTTP client: out of memory or file descriptors");
         return NULL;
     }
-    /* libcurl makes a pair of sockets for itself that an exec would leave open. */
+    /* libcurl creates an internal socket pair that an exec would leave open. */
     close_range(STDERR_FILENO + 1, ~0u, CLOSE_RANGE_CLOEXEC);
     struct client *client = g_new0(struct client, 1);
     client->loop = loop;
@@ -547,7 +547,7 @@ static void call_set_headers(struct client_call *call, const struct client_reque
         list = curl_slist_append(list, request->headers[i]);
         typed = typed || g_ascii_strncasecmp(request->headers[i], "Content-Type:", 13) == 0;
     }
-    /* libcurl would call every body a form otherwise, and hold large ones back for a second. */
+    /* libcurl would otherwise label every body as form data, and delay large ones by a second. */
     if (!typed) {
         list = curl_slist_append(list, request->body == NULL ? "Content-Type:"
                                                              : "Content-Type: application/json");

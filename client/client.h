@@ -27,8 +27,9 @@ void client_keep_connections(struct client *client, unsigned count);
 void client_set_token(struct client *client, const char *token);
 /* Returns the current token, for g_free; NULL: the previous one stays. */
 typedef char *client_token_source(void *data);
-/* The source is asked before each request, and when a GET or HEAD gets 401. If it has another token
- * by then, that request is repeated, with a new timeout, and its caller never sees the 401. */
+/* The source is called before each request, and when a GET or HEAD gets 401. If it has another
+ * token by then, that request is repeated, with a new timeout, and its caller never sees the
+ * 401. */
 void client_set_token_source(struct client *client, client_token_source *source, void *data);
 /* "https" for a client with credentials, else "http". */
 const char *client_scheme(const struct client *client);
@@ -58,9 +59,9 @@ struct client_file {
 
 struct client_request {
     const char *method;
-    const char *url;        /* http[s]://host:port/path?query */
-    const char *pinned_key; /* SHA-256 in base64: who has this key is the host; may be NULL */
-    bool is_external;       /* the host is no part of the cluster: errors do not suggest --cacert */
+    const char *url;            /* http[s]://host:port/path?query */
+    const char *pinned_key;     /* SHA-256 of the host's public key, in base64; may be NULL */
+    bool is_external;           /* the host is not in the cluster: errors do not suggest --cacert */
     const char *const *headers; /* "Name: value", NULL at the end; may be NULL */
     const char *body;           /* copied; NULL: none */
     size_t body_size;

@@ -22,7 +22,7 @@ struct transfer {
     const struct download *download;
     struct summed_file *file;
     uint64_t deadline_ms;
-    uint64_t furthest; /* that any attempt came */
+    uint64_t furthest; /* the largest size that any attempt reached */
     bool progressed;   /* this round made progress, or a server of the cluster only throttled it */
     GError *error;     /* of the attempt under way */
 };
@@ -120,7 +120,7 @@ static GError *try_source(struct transfer *transfer, const char *url)
     if (code == CURLE_OK || (resumes && (code == CURLE_RANGE_ERROR || status == 416))) {
         g_autofree char *found = g_strdup(summed_file_sum(transfer->file));
         if (!summed_file_reset(transfer->file, &error)) return error;
-        if (resumes) return try_source(transfer, url); /* it cannot, or the beginning was bad */
+        if (resumes) return try_source(transfer, url); /* cannot resume, or the prefix is corrupt */
         return g_error_new(BROOD_ERROR, ERROR_INVALID,
                            "checksum mismatch: the sha256 is %s, not %s", found,
                            transfer->download->sum);
@@ -136,7 +136,7 @@ static GError *try_source(struct transfer *transfer, const char *url)
                        status);
 }
 
-/* Returns NULL, or else an error that may pass if any source had such a one. */
+/* Returns NULL, or an error; a temporary error from any source takes precedence. */
 static GError *try_sources(struct transfer *transfer)
 {
     g_autoptr(GError) kept =

@@ -1,5 +1,5 @@
-/* download.h — gets a file of a known sum over HTTP, and resumes where it was cut. Blocks: for a
- * thread that has no loop. */
+/* download.h — downloads a file with a known SHA-256 over HTTP, and resumes after an interruption.
+ * Blocks: for a thread that has no loop. */
 #ifndef BROOD_CLIENT_DOWNLOAD_H
 #define BROOD_CLIENT_DOWNLOAD_H
 
@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* How this process and the cluster's servers know each other. */
+/* The credentials for the cluster's own servers. */
 struct download_credentials {
     struct tls_watch *tls; /* NULL: plain HTTP */
     const char *token;     /* or NULL */
@@ -26,11 +26,11 @@ struct download {
     uint64_t size_max;            /* of the file, in bytes */
     uint64_t reserve_bytes;       /* that must stay free on the disk */
     uint64_t limit_ms;            /* of all attempts together */
-    const atomic_bool *cancelled; /* ends it within a second */
+    const atomic_bool *cancelled; /* stops the download within a second */
 };
 
-/* True when `path` has the sum, and is synced.
- * errors  ERROR_AGAIN    the network or a server failed; `path` has what came so far
+/* Returns true when `path` has the expected checksum and is synced.
+ * errors  ERROR_AGAIN    the network or a server failed; `path` holds the partial download
  *         ERROR_INVALID  every source refuses, or has another file
  *         others         of the disk */
 bool download_run(const struct download *download, GError **error);

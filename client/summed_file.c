@@ -57,9 +57,9 @@ void summed_file_close(struct summed_file *file)
     g_free(file);
 }
 
-/* Waits until the last step is on the disk, and starts the next. Whatever is in the disk's queue
- * stands before the next fsync of the Raft log, or of a child's database. An error that is
- * reported here is not reported by fsync again. */
+/* Waits until the last step is on the disk, and starts the next. Queued disk writes delay the next
+ * fsync of the Raft log, or of a child's database. An error that is reported here is not reported
+ * by fsync again. */
 static bool flush(struct summed_file *file)
 {
     file->flushed = file->size - file->size % FLUSH_MIN_BYTES;

@@ -8,20 +8,21 @@
 #include <stdint.h>
 
 struct summed_file;
-/* Opens `path` with these flags of open(2), a new one with mode 0600, and reads what it has. */
+/* Opens `path` with these flags of open(2), and hashes its existing content. A new file gets mode
+ * 0600. */
 struct summed_file *summed_file_open(const char *path, int flags, GError **error);
 /* Accepts NULL. */
 void summed_file_close(struct summed_file *file);
 
 bool summed_file_append(struct summed_file *file, const void *bytes, size_t size, GError **error);
-/* Makes it empty. */
+/* Truncates the file and resets the checksum. */
 bool summed_file_reset(struct summed_file *file, GError **error);
 bool summed_file_sync(struct summed_file *file, GError **error);
 
 uint64_t summed_file_size(const struct summed_file *file);
-/* Of all that it has now, in hexadecimal digits. Borrowed until the next call. */
+/* The SHA-256 of the current content, in hexadecimal. Borrowed until the next call. */
 const char *summed_file_sum(struct summed_file *file);
-/* It stays the file's. */
+/* The descriptor is borrowed: do not close it. */
 int summed_file_descriptor(const struct summed_file *file);
 
 #endif

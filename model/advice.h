@@ -10,7 +10,7 @@
  * commands that repair it. */
 char *advice_describe_mixed_service(const Brood__Service *service);
 char *advice_for_mixed_service(const Brood__Service *service);
-/* The commands that continue a paused deployment or take it back. */
+/* The commands that continue a paused deployment or roll it back. */
 char *advice_for_paused_deployment(const char *id, bool awaits_promotion);
 
 #endif

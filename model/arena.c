@@ -27,7 +27,7 @@ static void *arena_allocate(void *data, size_t size)
 
 static void arena_free_nothing(void *data, void *memory)
 {
-    (void)data, (void)memory; /* it goes with the rest */
+    (void)data, (void)memory; /* arena_end frees everything */
 }
 
 void arena_begin(struct arena *arena)

@@ -34,8 +34,8 @@ static const struct code_facts codes[FAULT_CODES] = {
     [FAULT_TIMEOUT] = {"timeout", 504, true},
 };
 
-/* A text that was cut may end within a character, and a quoted name may hold any bytes: what is
- * left must be UTF-8, because it goes into a JSON document. */
+/* Truncated text may end within a character, and a quoted name may contain any bytes. The result
+ * must be valid UTF-8, because it goes into a JSON document. */
 static void make_utf8(char *text)
 {
     const char *end;

@@ -1,6 +1,5 @@
-/* fault.h — what was wrong with a request, in the words of the API.
- * A plain value: it owns nothing, so it can be returned, copied and kept. Texts that do not fit are
- * cut. */
+/* fault.h — an API error: its code, field and message. A plain value: it owns nothing, so it can be
+ * returned, copied and kept. Strings that do not fit are truncated. */
 #ifndef BROOD_MODEL_FAULT_H
 #define BROOD_MODEL_FAULT_H
 
@@ -34,9 +33,9 @@ enum fault_code {
 
 struct fault {
     enum fault_code code;
-    char field[192];  /* a JSON Pointer into the request, "" where no field is to blame */
+    char field[192];  /* a JSON Pointer into the request, or "" if no field is at fault */
     char detail[448]; /* a sentence for a person */
-    bool retryable;   /* also where the code alone does not say so; fault_set clears it */
+    bool retryable;   /* retryable even if the code is not; fault_set clears it */
 };
 
 /* Fills `fault` (which may be NULL) and returns false, so that a check can end with `return
@@ -44,7 +43,7 @@ struct fault {
 bool fault_set(struct fault *fault, enum fault_code code, const char *field, const char *format,
                ...) __attribute__((format(printf, 4, 5)));
 
-/* "not_found", and 404; for every code but FAULT_NONE. */
+/* The name ("not_found") and HTTP status (404) of every code but FAULT_NONE. */
 const char *fault_code_name(enum fault_code code);
 unsigned fault_http_status(enum fault_code code);
 /* May the same request succeed later without being changed? */

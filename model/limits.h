@@ -1,8 +1,8 @@
-/* limits.h — every bound in the system, with its reason. */
+/* limits.h — every limit in the system, with its reason. */
 #ifndef BROOD_MODEL_LIMITS_H
 #define BROOD_MODEL_LIMITS_H
 
-/* A name is a DNS label's length: it appears in paths, cgroups, hosts. */
+/* The length of a DNS label: names appear in paths, cgroups and host names. */
 #define LIMIT_NAME_SIZE 63
 #define LIMIT_BODY_BYTES (1024u * 1024) /* a request's body: a spec is a few hundred bytes */
 #define LIMIT_MANIFEST_BYTES (8u * 1024 * 1024)
@@ -16,7 +16,7 @@
 /* A packed spec that needs a runner: in base64 it fits into one message to the warden. */
 #define LIMIT_RUNNER_SPEC_BYTES (60u * 1024)
 #define LIMIT_PROCESS_ITEMS 32 /* in each list of hooks, files, directories, paths or groups */
-#define LIMIT_ENV_FILE_BYTES (1024u * 1024) /* half of what exec usually takes */
+#define LIMIT_ENV_FILE_BYTES (1024u * 1024) /* half of the usual limit of exec */
 #define LIMIT_SECRETS 64                    /* of a child: its output is searched for each */
 #define LIMIT_SECRET_KEYS 16                /* in a key file */
 #define LIMIT_MASKED_MIN 6 /* bytes; a shorter secret would match ordinary output */
@@ -39,13 +39,13 @@
 #define LIMIT_HANDOFF_BYTES (64u * 1024) /* of state that a child hands over: it is in the log */
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
-#define LIMIT_RESTART_WAIT_MS 300000 /* after a spent restart budget, before the next try */
+#define LIMIT_RESTART_WAIT_MS 300000 /* delay after the restart budget is exhausted */
 #define LIMIT_RETRIES 100            /* of one run of a job */
 #define LIMIT_KEPT_RUNS 1000         /* each change of a child copies them */
 #define LIMIT_TRIED_NODES 3          /* nodes that try a child that cannot be started */
 #define LIMIT_WAIT_MS 600000         /* a blocking query */
-#define LIMIT_EVENTS 8192            /* kept for those who resume */
-#define LIMIT_SERVERS 9              /* of the control plane: each write waits for most of them */
+#define LIMIT_EVENTS 8192            /* kept for clients that resume */
+#define LIMIT_SERVERS 9              /* of the control plane: each write waits for a majority */
 #define LIMIT_AGENT_HANGS_MS 60000   /* its main loop; then its warden starts another one */
 #define LIMIT_AGENT_STARTS 16        /* earlier starts that an agent lists when it registers */
 #define LIMIT_WINDOW_RESTARTS 1000   /* of max_restarts: that many times are remembered */
@@ -73,16 +73,16 @@
 #define LIMIT_IDEMPOTENCY_MS 3600000
 /* How far one command can age idempotency keys, however far the leader's clock jumps. */
 #define LIMIT_STEADY_STEP_MS 60000
-#define LIMIT_NAMES 10000 /* of what brood does not run: each refresh is an entry of the log */
-#define LIMIT_NAME_TTL_MIN_MS 1000 /* an election and a refresh that is tried again fit into it */
+#define LIMIT_NAMES 10000          /* external names: each refresh is a log entry */
+#define LIMIT_NAME_TTL_MIN_MS 1000 /* long enough for an election and a retried refresh */
 #define LIMIT_NAME_TTL_MAX_MS 86400000
 #define LIMIT_TOKENS 10000   /* those of nodes included */
 #define LIMIT_TOKEN_RULES 32 /* each request walks them */
 #define LIMIT_RULE_USERS 32
-#define LIMIT_TOKEN_MIN_BYTES 32 /* of a secret: its hash is fast to try */
+#define LIMIT_TOKEN_MIN_BYTES 32 /* of a secret: a shorter one could be brute-forced */
 #define LIMIT_TOKEN_MAX_BYTES 256
 #define LIMIT_TOKEN_TTL_MS (INT64_C(36500) * 86400000)
-#define LIMIT_JOIN_TTL_MS 86400000 /* a join token lies about in provisioning scripts */
+#define LIMIT_JOIN_TTL_MS 86400000 /* join tokens are often left in provisioning scripts */
 #define LIMIT_ADDRESS_BYTES 255
 #define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
 #define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first response */
@@ -98,8 +98,8 @@
 #define LIMIT_OUTAGE_DEFAULT_MS 86400000
 #define LIMIT_WITNESSES 5
 #define LIMIT_NODES_NAMED 20 /* in a list of GET /v1/cluster */
-/* Commands that a cluster may have applied since a copy of its state was made: so many at once, and
- * so many more in each millisecond of the first day; one in each afterwards. */
+/* An upper bound on the commands that a cluster has applied since its state was copied: BURST, plus
+ * RATE per millisecond during the first day, plus one per millisecond afterwards. */
 #define LIMIT_ERA_BURST (UINT64_C(1) << 26)
 #define LIMIT_ERA_RATE 16
 /* Of revisions, and so of epochs: a fencing token is exact in JSON below 2^53. */
@@ -123,9 +123,9 @@
 #define LIMIT_UNPACK_SLACK_BYTES (UINT64_C(8) << 20)
 #define LIMIT_UNPACK_BYTES (UINT64_C(16) << 30)
 #define LIMIT_UNPACK_ENTRIES 500000
-#define LIMIT_UNPACK_DEPTH 64   /* of folders */
-#define LIMIT_KEPT_FOLDERS 3    /* of a child's earlier generations, whatever the cache's bound */
+#define LIMIT_UNPACK_DEPTH 64   /* of directories */
+#define LIMIT_KEPT_FOLDERS 3    /* of a child's earlier generations, whatever the cache's limit */
 #define LIMIT_BLOBS 4096        /* each server compares all of them with its files */
-#define LIMIT_BLOB_TRANSFERS 64 /* that a server has under way: a buffer and a file each */
+#define LIMIT_BLOB_TRANSFERS 64 /* in progress on one server: a buffer and a file each */
 
 #endif

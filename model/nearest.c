@@ -32,7 +32,7 @@ static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_
     return previous[b_size];
 }
 
-/* What Kubernetes, Nomad, Compose, systemd and supervisord call it, and what we do. */
+/* Terms of Kubernetes, Nomad, Compose, systemd and supervisord, with their equivalents in brood. */
 static const struct {
     const char *elsewhere, *here;
 } synonyms[] = {

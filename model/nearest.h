@@ -1,4 +1,4 @@
-/* nearest.h — did you mean …? Pure. */
+/* nearest.h — finds "did you mean" suggestions. Pure. */
 #ifndef BROOD_MODEL_NEAREST_H
 #define BROOD_MODEL_NEAREST_H
 

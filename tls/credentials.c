@@ -41,8 +41,8 @@ static bool is_same(const struct tls_file *one, const struct tls_file *other)
            (one->pem.size == 0 || memcmp(one->pem.data, other->pem.data, one->pem.size) == 0);
 }
 
-/* libcurl reuses a connection or a session that was made with the same paths, and descriptors'
- * numbers come again. So each copy's path has another count of slashes. */
+/* libcurl reuses a connection or session that was created with the same paths, and descriptor
+ * numbers are reused. So the path of each copy has a different number of slashes. */
 static bool make_copy(struct tls_file *file, GError **error)
 {
     static int copies;
@@ -179,8 +179,8 @@ static bool load_chain(struct tls_credentials *into, const struct tls_files *fil
     return false;
 }
 
-/* Certificate and key are each read by themselves first: GnuTLS 3.7.9 loses memory in
- * set_x509_key_mem when one cannot be read, and a file that stays so is read again and again. */
+/* The certificate and the key are first parsed separately: GnuTLS 3.7.9 leaks memory in
+ * set_x509_key_mem if either is invalid, and an invalid file is reread periodically. */
 static bool load_certificate(struct tls_credentials *into, const struct tls_files *files,
                              GError **error)
 {

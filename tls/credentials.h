@@ -1,5 +1,5 @@
-/* credentials.h — what a process's PEM files held at one moment: the authorities that it trusts,
- * and perhaps its own certificate and key. Checked as a whole, and never changed. Any thread. */
+/* credentials.h — an immutable, validated snapshot of a process's PEM files: the trusted CAs, and
+ * optionally its own certificate and key. Any thread. */
 #ifndef BROOD_TLS_CREDENTIALS_H
 #define BROOD_TLS_CREDENTIALS_H
 
@@ -18,9 +18,8 @@ struct tls_files {
     const char *address; /* host:port at which its holder is reached; NULL: none */
 };
 
-/* A file's content, and a path at which a copy of it lies in memory. libcurl with GnuTLS takes only
- * paths, and reads them for each connection: the originals may be half replaced, or their disk may
- * stall. */
+/* A file's content, and the path of an in-memory copy. libcurl with GnuTLS accepts only paths, and
+ * reads them for each connection. The originals might be partly replaced, or on a stalled disk. */
 struct tls_file {
     gnutls_datum_t pem;
     char *copy_path; /* NULL: there is no such file */
@@ -38,9 +37,9 @@ struct tls_credentials {
 
 /* Reads the files; blocks. If they hold the same as for `former` (may be NULL), that is returned.
  * ownership  the caller has a reference to the result
- * errors     which file is not good, and why: it cannot be read, the key is another certificate's,
- *            others with the same authorities would refuse the certificate, or a handshake with it
- *            fails */
+ * errors     name the file and the cause: it cannot be read, the key does not match the
+ *            certificate, peers with the same CAs would reject the certificate, or a handshake with
+ *            it fails */
 struct tls_credentials *tls_credentials_read(const struct tls_files *files,
                                              struct tls_credentials *former, GError **error);
 struct tls_credentials *tls_credentials_ref(struct tls_credentials *credentials);

@@ -1,4 +1,4 @@
-/* identity.h — whom a certificate names. Pure.
+/* identity.h — the identity in a certificate. Pure.
  *
  * The role is part of a DNS name in it: server-ID.brood, NODE.agent.brood or NAME.client.brood. */
 #ifndef BROOD_TLS_IDENTITY_H
@@ -22,13 +22,13 @@ struct tls_identity {
 /* The DNS name for a role other than TLS_NOBODY; for g_free. */
 char *tls_identity_dns_name(enum tls_role role, const char *name);
 /* The role and name that a certificate's names (NULL at the end) give it. Only a server may have
- * further names: an agent or a client with an address could pose as the server at that address,
- * so it is nobody. */
+ * further names: an agent or a client with an address could pose as the server at that address, so
+ * it gets TLS_NOBODY. */
 struct tls_identity tls_identity_of_names(const char *const *names);
 
 /* One line, for a server that forwards a request; for g_free. Not for TLS_NOBODY. */
 char *tls_identity_format(const struct tls_identity *identity);
-/* Nobody, if `text` is NULL or not such a line. */
+/* Returns TLS_NOBODY if `text` is NULL or not such a line. */
 struct tls_identity tls_identity_parse(const char *text);
 
 #endif

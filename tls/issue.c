@@ -29,7 +29,7 @@ void tls_pair_clear(struct tls_pair *pair)
 
 /* ---- issuing */
 
-/* A new key, and what every certificate has. */
+/* Generates a key, and sets the fields common to all certificates. */
 static bool begin(struct tls_pair *pair, const char *name, int64_t expires_s, GError **error)
 {
     unsigned char serial[16] = {1}; /* positive, and without a leading zero */
@@ -70,7 +70,7 @@ static bool sign(gnutls_x509_crt_t made, const struct tls_pair *by, GError **err
 
 bool tls_issue_authority(int64_t lifetime_s, struct tls_pair *pair, GError **error)
 {
-    /* While one replaces another, both are trusted, and people must tell them apart. */
+    /* During a CA rotation both CAs are trusted, so their names must differ. */
     g_autofree char *name = g_strdup_printf("brood CA %08x", g_random_int());
     return begin(pair, name, time(NULL) + lifetime_s, error) &&
            done(gnutls_x509_crt_set_basic_constraints(pair->certificate, 1, 0), error) &&

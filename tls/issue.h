@@ -1,10 +1,10 @@
-/* issue.h — makes keys (ECDSA P-256) and certificates. Any thread. */
+/* issue.h — creates keys (ECDSA P-256) and certificates. Any thread. */
 #ifndef BROOD_TLS_ISSUE_H
 #define BROOD_TLS_ISSUE_H
 
 #include "tls/verify.h"
 
-#define TLS_BACKDATED_S 300 /* a new certificate is good on a machine whose clock is behind */
+#define TLS_BACKDATED_S 300 /* so that it is valid on a machine whose clock is behind */
 
 /* Begins zeroed, and is cleared by the caller after an error too. */
 typedef struct tls_pair {
@@ -18,19 +18,20 @@ struct tls_subject {
     enum tls_role role;
     const char *name;
     const char *const *hosts; /* a server's DNS names and addresses, NULL at the end; or NULL */
-    int64_t lifetime_s;       /* cut to what the authority has left */
+    int64_t lifetime_s;       /* limited to the CA's remaining lifetime */
 };
 
-/* An authority that can sign certificates, but no further authorities. */
+/* Creates a CA that can sign certificates, but not intermediate CAs. */
 bool tls_issue_authority(int64_t lifetime_s, struct tls_pair *pair, GError **error);
-/* Only a server's certificate is good for the server's end of a connection. */
+/* Only a server's certificate is valid for TLS server authentication. */
 bool tls_issue_certificate(const struct tls_pair *authority, const struct tls_subject *subject,
                            struct tls_pair *pair, GError **error);
-/* A self-signed one that names nobody, for a port that is known by its key. Returns the SHA-256 of
- * the public key in base64, for g_free; NULL with an error. */
+/* Creates a self-signed certificate without an identity, for a port whose key clients pin. Returns
+ * the SHA-256 of the public key in base64, for g_free; NULL with an error. */
 char *tls_issue_anonymous(struct tls_pair *pair, GError **error);
 
-/* PEM files; both block. The first file may hold several authorities: the key says which. */
+/* PEM files; both block. The first file may hold several CAs; the one that matches the key is
+ * used. */
 bool tls_pair_read_authority(const char *certificate_file, const char *key_file,
                              struct tls_pair *pair, GError **error);
 /* Replaces each file atomically, the key with mode 0600 and the certificate with 0644. */

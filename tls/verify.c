@@ -10,7 +10,7 @@
 
 /* ---- names */
 
-/* A name with a zero byte in it must not pass for its beginning. */
+/* A name with a zero byte in it must not be mistaken for its prefix. */
 static char *text_of_name(const char *bytes, size_t size)
 {
     return g_ascii_strdown(bytes, memchr(bytes, '\0', size) == NULL ? (gssize)size : 0);
@@ -85,7 +85,7 @@ static bool is_signed_by(gnutls_x509_crt_t certificate, gnutls_x509_crt_t issuer
            gnutls_x509_crt_verify(certificate, &issuer, 1, flags, &faults) == 0 && faults == 0;
 }
 
-/* Until when the trusted authorities vouch for `certificate`; 0 if none has signed it. Several may
+/* The time until which the trusted CAs validate `certificate`; 0 if none has signed it. Several may
  * have, such as a root and its renewed copy, and then the one that lasts longest counts. */
 static int64_t find_trust_expiry(gnutls_x509_trust_list_t authorities,
                                  gnutls_x509_crt_t certificate, unsigned depth)
@@ -109,7 +109,7 @@ static int64_t find_trust_expiry(gnutls_x509_trust_list_t authorities,
 }
 
 /* When the last path from the holder's certificate to a trusted authority expires. The chain may
- * go on beyond such an authority, with a cross-certificate that this verifier does not need.
+ * continue beyond such an authority, with a cross-certificate that this verifier does not need.
  * `authorities` may be NULL. */
 static int64_t find_expiry(gnutls_x509_trust_list_t authorities, gnutls_x509_crt_t *chain,
                            unsigned count)

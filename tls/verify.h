@@ -1,4 +1,5 @@
-/* verify.h — is a certificate good, and for whom? By the wall clock. Any thread. */
+/* verify.h — verifies certificates against the wall clock, and extracts their identity. Any
+ * thread. */
 #ifndef BROOD_TLS_VERIFY_H
 #define BROOD_TLS_VERIFY_H
 
@@ -13,11 +14,12 @@ G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_privkey_t, gnutls_x509_privkey_deini
 
 /* Its DNS names in lower case and its addresses, or else its common name; for g_strfreev. */
 char **tls_certificate_names(gnutls_x509_crt_t certificate);
-/* Is it for exactly this role and name? A server's may be for several ids. */
+/* Whether the certificate is for exactly this role and name. A server certificate may be for
+ * several ids. */
 bool tls_certificate_is_for(gnutls_x509_crt_t certificate, enum tls_role role, const char *name);
 
 /* Verifies a chain (the holder's certificate first) against the authorities of `trust`. It must be
- * good for a TLS client, and a server's for a TLS server too. A good one may name nobody.
+ * valid for a TLS client, and for a TLS server if it names a server. It may have no identity.
  * errors  a sentence about the holder, without its subject: "has a certificate that …" */
 bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,
                       unsigned count, struct tls_identity *identity, GError **error);

@@ -9,7 +9,7 @@
 struct tls_watch {
     struct tls_files files;
     const char *secret_file;
-    GStringChunk *strings; /* of those two */
+    GStringChunk *strings; /* owns the strings of `files` and `secret_file` */
     struct periodic *task;
     _Atomic uint64_t requested, completed; /* tickets */
 

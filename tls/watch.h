@@ -15,7 +15,7 @@ struct tls_watch *tls_watch_open(const struct tls_files *files, GError **error);
  * paths in `files`. */
 struct tls_watch *tls_watch_open_with_secret(const struct tls_files *files, const char *secret_file,
                                              GError **error);
-/* After its last user. Accepts NULL. */
+/* Call it after the last use. Accepts NULL. */
 void tls_watch_close(struct tls_watch *watch);
 
 /* Both return a reference for the caller; NULL if there are no such files, or `watch` is NULL. */

@@ -1,4 +1,4 @@
-/* descriptor_table.h — room for the thousands of descriptors of a daemon. libc alone. */
+/* descriptor_table.h — prepares a daemon for thousands of file descriptors. libc only. */
 #ifndef BROOD_BASE_FILES_DESCRIPTOR_TABLE_H
 #define BROOD_BASE_FILES_DESCRIPTOR_TABLE_H
 
@@ -8,8 +8,8 @@
 
 #define DESCRIPTOR_TABLE_SIZE 8192 /* 64 KiB in the kernel; beyond that it grows as usual */
 
-/* Raises the limit, often 1024, to the hard one, and grows the kernel's table now. Call it before
- * the first thread: each doubling of a table that is shared blocks for an RCU grace period.
+/* Raises the soft limit, often 1024, to the hard limit, and grows the kernel's table now. Call it
+ * before the first thread: each doubling of a table that is shared blocks for an RCU grace period.
  * Best effort. */
 static inline void descriptor_table_enlarge(void)
 {

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
-/* Whether it has any entry but the lost+found of a new file system. `parent` and `path` are as for
- * openat(2). False also if it cannot be read. */
+/* Whether the directory has any entry other than the lost+found of a new file system. `parent` and
+ * `path` are as for openat(2). False also if it cannot be read. */
 bool directory_has_files(int parent, const char *path);
 
 #endif

@@ -7,8 +7,8 @@
 #include <stdint.h>
 #include <sys/statvfs.h>
 
-/* Whether so many bytes are free now on the disk of the open `file`; true if it does not say.
- * Blocks; any thread. */
+/* Whether the file system of the open `file` has `bytes` free; true if that is unknown. Blocks; any
+ * thread. */
 static inline bool disk_has_room(int file, uint64_t bytes)
 {
     struct statvfs disk;

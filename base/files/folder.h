@@ -1,12 +1,12 @@
-/* folder.h — removes a folder with all that is in it. Blocks; any thread. */
+/* folder.h — removes a directory recursively. Blocks; any thread. */
 #ifndef BROOD_BASE_FILES_FOLDER_H
 #define BROOD_BASE_FILES_FOLDER_H
 
 #include <glib.h>
 #include <stdbool.h>
 
-/* Follows no link, but goes by paths: it is not for a folder that another user may be changing.
- * True also if it was not there. */
+/* Does not follow symbolic links, but works with paths, so it is unsafe for a directory that
+ * another user may be changing. Also returns true if `path` does not exist. */
 bool folder_remove(const char *path, GError **error);
 
 #endif

@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* A user chooses the path, and the caller may be root. To open a device, or to read from a pipe or
- * from the empty-looking files of /proc, has effects. */
+/* A user chooses the path, and the caller may be root. Opening a device, or reading a pipe or a
+ * /proc file (whose size is 0), can have side effects. */
 static int open_plain_file(const char *path)
 {
     struct stat status;
@@ -23,7 +23,7 @@ static int open_plain_file(const char *path)
 char *interpreter_find_missing(const char *directory, const char *command)
 {
     char head[256];
-    if (strchr(command, '/') == NULL) return NULL; /* it is not known where in PATH it is */
+    if (strchr(command, '/') == NULL) return NULL; /* its location in PATH is unknown */
     g_autofree char *path = g_build_filename(*command == '/' ? "/" : directory, command, NULL);
     int fd = open_plain_file(path);
     if (fd < 0) return NULL;
@@ -38,7 +38,7 @@ char *interpreter_find_missing(const char *directory, const char *command)
     name[strcspn(name, " \t\n")] = '\0';
     if (name[0] == '\0' || access(name, F_OK) == 0) return NULL;
     char *end = name + strlen(name) - 1;
-    if (*end == '\r') { /* to the kernel that is a part of the name */
+    if (*end == '\r') { /* the kernel treats the CR as part of the name */
         *end = '\0';
         return g_strdup_printf("has Windows line endings (CR LF), so its interpreter is read as "
                                "'%.128s\\r', which does not exist",

@@ -94,7 +94,7 @@ static bool has_all_links(struct walk *walk, const struct statx *file)
 static void give_directory(struct walk *walk, int place, const struct statx *status,
                            unsigned depth);
 
-/* The decision and the change concern one open file, whatever happens to its name meanwhile. */
+/* The check and the change use the same open file, whatever happens to its name meanwhile. */
 static void give_entry(struct walk *walk, int directory, const struct statx *above,
                        const char *name, unsigned depth)
 {
@@ -111,7 +111,8 @@ static void give_entry(struct walk *walk, int directory, const struct statx *abo
     close(file);
 }
 
-/* Its entries first: until then it says whose they may be, and the new user cannot write to it. */
+/* Changes the entries first. Until then the directory's owner determines which entries may change,
+ * and the new user cannot write to it. */
 static void give_directory(struct walk *walk, int place, const struct statx *status, unsigned depth)
 {
     errno = ELOOP;

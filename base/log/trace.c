@@ -12,7 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define HEAD_SIZE 120 /* few lines are longer: their tails lie apart, in pages seldom touched */
+#define HEAD_SIZE 120 /* few lines are longer; the rest is stored in rarely touched pages */
 
 /* A sequence lock: the reader may be a signal handler that has interrupted the writer. */
 struct slot {
@@ -131,7 +131,7 @@ void trace_install(const char *program, trace_sink *sink, void (*flush)(void))
     snprintf(installed.title, sizeof installed.title, "trace of the %s, pid %d, on SIG", program,
              installed.pid);
 
-    /* For an overflow of the main thread's stack. A sanitizer has brought its own. */
+    /* For an overflow of the main thread's stack. A sanitizer installs its own signal stack. */
     static char spare[64 * 1024];
     stack_t present;
     if (sigaltstack(NULL, &present) == 0 && (present.ss_flags & SS_DISABLE))

@@ -18,7 +18,7 @@ enum trace_topic { TRACE_SERVER, TRACE_LEASE, TRACE_CHILD, TRACE_TOPICS };
 void trace_note(enum trace_topic topic, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Receives one line with its newline. False: it wants no more. */
+/* Receives one line with its newline. Returns false to stop the iteration. */
 typedef bool trace_sink(const char *line, size_t size, void *data);
 /* Topic by topic, oldest first. Skips a line that is overwritten meanwhile. Async-signal-safe. */
 void trace_read(trace_sink *sink, void *data);
@@ -28,7 +28,8 @@ void trace_read(trace_sink *sink, void *data);
  * status, a sanitizer's report. A forked process writes nothing. Both functions must be
  * async-signal-safe, and must not block for long. Call it once, from the main thread. */
 void trace_install(const char *program, trace_sink *sink, void (*flush)(void));
-/* What those signals do, for a program that blocks SIGUSR2 and reads it from a signalfd. */
+/* Writes the trace as the signal handlers do, for a program that blocks SIGUSR2 and reads it from a
+ * signalfd. */
 void trace_dump(int signal_number);
 
 #endif

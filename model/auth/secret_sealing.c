@@ -21,7 +21,7 @@ struct secret_keys {
 /* SIV derives its IV from the message. With a fixed nonce it reveals equality, and nothing else. */
 static const uint8_t nonce[16];
 
-/* A handle is for one thread, so each use makes its own. */
+/* A handle is not thread-safe, so each use creates one. */
 static bool cipher_open(const struct key *key, gnutls_aead_cipher_hd_t *cipher)
 {
     const gnutls_datum_t bytes = {(uint8_t *)key->bytes, sizeof key->bytes};

@@ -9,7 +9,8 @@
 
 struct secret_keys;
 /* From the text of a key file: a key on each line; empty lines and those that begin with '#' are
- * skipped. The first key seals, and all open. NULL with a fault that quotes nothing of the text. */
+ * skipped. The first key encrypts, and any key can decrypt. On error, returns NULL with a fault
+ * that does not quote the text. */
 struct secret_keys *secret_keys_new(const char *text, struct fault *fault);
 /* Accepts NULL. */
 void secret_keys_free(struct secret_keys *keys);

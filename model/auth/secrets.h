@@ -27,14 +27,14 @@ char *secret_digest(const Brood__SecretEntry *entry);
 const Brood__Secret *secrets_find(const Brood__ChildSpec *spec, const char *variable);
 /* The first one that cannot be given to a process; NULL: all are plain. Borrowed. */
 const Brood__SecretEntry *secrets_find_missing(const Brood__ChildSpec *spec);
-/* Leaves only their names. */
+/* Removes the values of all secrets, and keeps their names. */
 void secrets_drop_values(Brood__ChildSpec *spec);
 void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b);
 
 /* Turns the canonical `spec` of a request into the one to store. Secrets of `stored` (NULL: a new
  * child) stay unless it removes or changes them; new values are dated `at_ms`. Fails if one that is
- * to be kept does not exist, or if the result is not a valid spec. `spec` is then only good for
- * freeing. */
+ * to be kept does not exist, or if the result is not a valid spec. After a failure `spec` may only
+ * be freed. */
 bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
                    struct fault *fault);
 /* The same for a plan whose reader may not learn anything about the stored values: neither success
@@ -43,8 +43,8 @@ bool secrets_merge(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint6
 bool secrets_merge_blindly(Brood__ChildSpec *spec, const Brood__ChildSpec *stored, uint64_t at_ms,
                            struct fault *fault);
 
-/* Makes the changes of secrets that lead from `from` to `to` in `spec` too. All three are stored
- * specs. A secret is left out if `spec` has a plain variable of its name. */
+/* Applies the secret changes between `from` and `to` to `spec`. All three are stored specs. A
+ * secret is left out if `spec` has a plain variable of its name. */
 void secrets_follow(Brood__ChildSpec *spec, const Brood__ChildSpec *from,
                     const Brood__ChildSpec *to);
 

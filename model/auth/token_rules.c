@@ -53,7 +53,7 @@ bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *
                          " s ago, by this server's clock",
                          token->name, (now_ms - token->expires_at) / 1000);
     }
-    /* A clock that is set back must not revive what has expired. */
+    /* A clock that is set back must not make an expired token valid again. */
     if (now_ms + CLOCK_SKEW_MS >= token->created_at) return true;
     return fault_set(fault, FAULT_UNAUTHORIZED, "",
                      "the token '%s' was created %" G_GUINT64_FORMAT

@@ -19,13 +19,14 @@ bool token_hash_is_valid(const char *hash);
 /* Validates all fields, of a token of kind user, join or node. */
 bool token_request_check(const Brood__TokenRequest *request, struct fault *fault);
 bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fault);
-/* Admin for all does not: it could make itself any other token. */
+/* Whether the rule may have `users`. Admin with scope "all" may not, because it can create any
+ * token. */
 bool token_rule_takes_users(const Brood__Rule *rule);
-/* Fails with `unauthorized` outside the token's life. `now_ms` counts from 1970. */
+/* Fails with `unauthorized` outside the token's validity period. `now_ms` counts from 1970. */
 bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *fault);
 
-/* What a right is needed for. A rule covers it if its scope matches any member. With no member it
- * is the whole cluster, which only the scope "all" covers. */
+/* The object of a permission check. A rule covers it if its scope matches any member. With no
+ * member it is the whole cluster, which only the scope "all" covers. */
 struct subject {
     const char *name; /* of a child, a supervisor or a group: for a prefix */
     const char *supervisor;
@@ -38,23 +39,25 @@ struct subject {
 /* Is `right` the rule's own, or included in it? Never compare rights by their numbers. */
 bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right);
 
-/* In all of these a NULL token stands for a caller whom no rules limit. */
+/* In all of these a NULL token stands for an unrestricted caller. */
 bool token_allows(const Brood__Token *token, Brood__Rule__Right right,
                   const struct subject *subject);
 bool token_allows_all(const Brood__Token *token, Brood__Rule__Right right);
 bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right);
-/* Does one and the same rule let it deploy the subject, and as this user? */
+/* Whether a single rule allows the token to deploy the subject as this user. */
 bool token_allows_user(const Brood__Token *token, const struct subject *subject, const char *user);
-/* May it make, see and revoke a token with these rules? Each must lie within an admin rule of its
- * own. Without rules it is a node's or a join token, which needs admin for all. */
+/* Whether the token may create, view and revoke a token with these rules. Each rule must be covered
+ * by one of its admin rules. A token without rules is a node or join token, which requires admin
+ * with scope "all". */
 bool token_administers(const Brood__Token *token, Brood__Rule *const *rules, size_t count);
 
-/* May it see and revoke `other`, as far as their lifetimes go? It must not expire earlier, unless
- * `other` is a node's token: those never expire, and belong to the administration of nodes. */
+/* Whether the expiry times allow `token` to view and revoke `other`. `token` must not expire
+ * earlier, unless `other` is a node's token: those never expire, and belong to the administration
+ * of nodes. */
 bool token_outlasts(const Brood__Token *token, const Brood__Token *other);
 
-/* Sets the fault `forbidden`: "… needs 'deploy' for WHAT 'NAME'". `name` may be NULL. Returns
- * false. */
+/* Sets the fault `forbidden`: "… lacks the right 'deploy' for WHAT 'NAME'". `name` may be NULL.
+ * Returns false. */
 bool token_lacks(const Brood__Token *token, Brood__Rule__Right right, const char *what,
                  const char *name, struct fault *fault);
 

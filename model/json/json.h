@@ -20,10 +20,10 @@
  * NULL with `fault` set (FAULT_INVALID; field "" or where it is known). */
 cJSON *json_parse(const char *text, size_t size, struct fault *fault);
 
-/* The same with another bound on the depth, for texts that have one of bounded depth inside. */
+/* The same with another depth limit, for documents that wrap another document. */
 cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, struct fault *fault);
 
-/* Makes a message from a JSON object. `null` leaves a field unset. Refuses a wrong type, a number
+/* Creates a message from a JSON object. `null` leaves a field unset. Refuses a wrong type, a number
  * with a fraction or out of the field's range, an unknown enum value (naming the known ones), an
  * unknown field (with a did-you-mean where a field's name is near), a required field that is
  * missing. `at` is the JSON Pointer of `object` itself ("" for a whole body), put before the faulty
@@ -43,14 +43,15 @@ ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, c
 
 /* The whole message as a JSON object, fields in the schema's order: one that is not set shows its
  * default, or null where it has none; repeated fields show [] or {}. The caller deletes it. Never
- * NULL (GLib aborts when memory ends). */
+ * NULL (GLib aborts when it runs out of memory). */
 cJSON *json_encode(const ProtobufCMessage *message);
 
 /* The same as compact text, for g_free. This is the fast path of every response: it builds no
  * tree. */
 char *json_encode_text(const ProtobufCMessage *message, size_t *size);
 /* The same, but a plain secret appears as its value: only for the node that runs the child. Nested
- * messages leave out their null and empty fields, which decodes alike in half the time. */
+ * messages leave out their null and empty fields, which decodes to the same message in half the
+ * time. */
 char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size);
 
 /* A pointer to a JsonValue that borrows `size` bytes of valid JSON at `json`. It lives until the

@@ -121,7 +121,8 @@ static bool decode_port(const cJSON *item, const struct json_path *path, void *m
     return true;
 }
 
-/* Its value, null, or the object that a response shows. The error quotes nothing of the item. */
+/* Accepts the value, null, or the object that a response shows. The error does not quote the
+ * item. */
 static bool decode_secret(const cJSON *item, const struct json_path *path, Brood__Secret **secret,
                           struct fault *fault)
 {
@@ -241,7 +242,7 @@ static bool decode_map(const ProtobufCFieldDescriptor *field, const cJSON *objec
     return true;
 }
 
-/* A command is often written as one string, as a shell takes it. */
+/* A command is often written as one string, as for a shell. */
 static bool refuse_string(const char *text, const struct json_path *path, struct fault *fault)
 {
     static const char of_shells[] = "|&;<>()$`*?~'\"\\#\n";

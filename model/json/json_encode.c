@@ -112,7 +112,7 @@ static inline bool is_plain(unsigned char c)
     return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
 }
 
-/* What is not UTF-8 (it cannot come from a request, but may from a program) is shown as U+FFFD. */
+/* Invalid UTF-8 (which can come from a program, but not from a request) is shown as U+FFFD. */
 static void put_string(struct text *text, const char *string)
 {
     text_put_char(text, '"');
@@ -211,7 +211,7 @@ static void put_map(struct text *text, ProtobufCMessage *const *entries, size_t 
     text_put_char(text, '{');
     for (size_t i = 0, shown = 0; i < count; i++) {
         const char *key = json_entry_key(entries[i]);
-        /* Of a repeated key the last one counts, as in protobuf's own maps. */
+        /* For a duplicate key the last entry wins, as in protobuf's own maps. */
         if (i + 1 < count && strcmp(key, json_entry_key(entries[i + 1])) == 0) continue;
         const ProtobufCFieldDescriptor *value = &entries[i]->descriptor->fields[1];
         if (shown++ > 0) text_put_char(text, ',');

@@ -1,6 +1,6 @@
-/* json_parse.c — text → cJSON tree, strictly. cJSON itself takes control characters in strings, any
- * byte below a blank as white space, numbers such as 01, bytes that are no UTF-8, repeated keys and
- * what follows the value; so the text is scanned before it and the tree is walked after it. */
+/* json_parse.c — text → cJSON tree, strictly. cJSON accepts control characters in strings, any byte
+ * below a space as white space, numbers such as 01, invalid UTF-8, duplicate keys and trailing
+ * data. So the text is scanned before cJSON parses it, and the tree is checked afterwards. */
 #include "model/json/json_internal.h"
 #include "model/limits.h"
 #include <glib.h>
@@ -16,7 +16,7 @@ struct scan {
     struct fault *fault;
 };
 
-/* Names the place by line and column: a text that is not JSON has no pointers. */
+/* Reports the line and column, because invalid JSON has no JSON Pointers. */
 static bool refuse_at(const char *text, size_t position, struct fault *fault, const char *what)
 {
     size_t line = 1, column = 1;
@@ -50,7 +50,7 @@ static bool scan_escape(struct scan *scan)
         memcmp(scan->text + scan->position + 1, "0000", 4) == 0) {
         return scan_refuse(scan, "U+0000 is not allowed in a string");
     }
-    /* cJSON knows which escapes there are. */
+    /* cJSON validates the escape itself. */
     if (scan->position < scan->size) scan->position++;
     return true;
 }

@@ -11,7 +11,7 @@ struct json_path {
     const struct json_path *parent; /* NULL: the beginning, whose `key` is itself a JSON Pointer */
     const char *key;                /* NULL: `index` counts */
     size_t index;
-    bool tolerant; /* what is not known is ignored: see json_decode_tolerant */
+    bool tolerant; /* unknown fields are ignored: see json_decode_tolerant */
 };
 
 static inline struct json_path json_path_start(const char *at)
@@ -27,7 +27,7 @@ static inline struct json_path json_path_index(const struct json_path *parent, s
     return (struct json_path){.parent = parent, .index = index, .tolerant = parent->tolerant};
 }
 
-/* Writes the JSON Pointer, with ~ and / in keys escaped; cut where it does not fit. */
+/* Writes the JSON Pointer, with ~ and / in keys escaped; truncated if it does not fit. */
 void json_path_format(const struct json_path *path, char *text, size_t size);
 
 /* Fills `fault` with FAULT_INVALID at this place, and returns false. */

@@ -20,8 +20,8 @@ char *json_text_compact(const char *text, size_t size, size_t *compact_size);
  * spaces, and a final newline. Newly allocated, its length in *indented_size. */
 char *json_text_indent(const char *text, size_t size, size_t *indented_size);
 
-/* The value of the key `key` (which needs no escapes) of an object, in the text. False: it is no
- * object, or has no such key. */
+/* The value of the key `key` (which needs no escapes) of an object, in the text. Returns false if
+ * it is not an object, or has no such key. */
 bool json_text_member(struct json_text object, const char *key, struct json_text *value);
 
 /* The elements of an array one after the other: `*position` is 0 at first. False: no more. */

@@ -7,8 +7,8 @@
 #include <yaml.h>
 
 #define DEPTH_MAX 32
-#define NODES_MAX 1000000             /* aliases of aliases grow without end otherwise */
-#define BYTES_MAX (64u * 1024 * 1024) /* of all texts, likewise */
+#define NODES_MAX 1000000             /* nested aliases would otherwise grow exponentially */
+#define BYTES_MAX (64u * 1024 * 1024) /* of all strings, for the same reason */
 
 struct reader {
     yaml_document_t *document;
@@ -158,7 +158,7 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth)
 {
     const yaml_node_t *node = yaml_document_get_node(reader->document, index);
     if (depth > DEPTH_MAX) return refuse(reader, node, "nested too deeply");
-    /* libyaml gives those without a tag the tag of their kind. */
+    /* libyaml gives an untagged node the default tag of its kind. */
     const char *plain_tag = node->type == YAML_SCALAR_NODE     ? YAML_STR_TAG
                             : node->type == YAML_SEQUENCE_NODE ? YAML_SEQ_TAG
                                                                : YAML_MAP_TAG;
@@ -182,8 +182,9 @@ static bool is_empty(yaml_document_t *document)
            root->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 }
 
-/* Looks ahead, so that no time goes into loading what is too deep. Once it is loaded, `!!str 010`
- * looks like `010`, which matters to a reader with a function for plain scalars. */
+/* Scans the events first, so that no time is spent on loading a document that is too deep. After
+ * loading, `!!str 010` looks like `010`, which matters to a reader with a function for plain
+ * scalars. */
 static bool check_events(const char *text, const struct reader *reader)
 {
     yaml_parser_t parser;
@@ -260,7 +261,7 @@ cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *da
 
 /* ------------------------------------------------------------------ writing */
 
-/* Readers of older YAML take "no" and "on" for truth values, too. */
+/* YAML 1.1 parsers also read "no" and "on" as booleans. */
 bool yaml_is_plain(const char *text)
 {
     static const char *const others[] = {"true", "false", "null", "yes", "no",
@@ -293,7 +294,7 @@ static bool is_short(const cJSON *list)
     return true;
 }
 
-/* Returns the node's number; 0: there is no memory. */
+/* Returns the node's number; 0 if out of memory. */
 static int add_value(yaml_document_t *document, const cJSON *value)
 {
     const cJSON *item = NULL;

@@ -19,7 +19,7 @@ cJSON *yaml_parse(const char *text, size_t size, GError **error);
 typedef cJSON *yaml_plain_function(const char *text, void *data);
 cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error);
 
-/* Whether every reader of YAML takes these words for a text, and not for a number or the like. */
+/* Whether every YAML parser reads `text` as a string if it is unquoted. */
 bool yaml_is_plain(const char *text);
 
 /* One document, beginning with "---", that yaml_parse reads back unchanged. Newly allocated. */

@@ -9,7 +9,7 @@
 #include <glib.h>
 #include <stdio.h>
 
-/* Of a manifest while it is read. */
+/* The state while a manifest is parsed. */
 struct reading {
     struct manifest *manifest;
     GPtrArray *children; /* Brood__ChildSpec * */
@@ -23,7 +23,7 @@ static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children
 
 static const char *const entry_keys[] = {"count", "after", "start_first", NULL};
 
-/* A manifest also takes every field of these, except the name. */
+/* A manifest also accepts every field of these messages, except the name. */
 static const ProtobufCMessageDescriptor *const parts[] = {&brood__supervisor_spec__descriptor,
                                                           &brood__release__descriptor};
 

@@ -7,9 +7,9 @@
 #include "model/manifest/replica.h"
 #include <glib.h>
 
-/* A manifest as POST /v1/apply takes it. Every spec is checked and canonical, and the names of its
- * entries and their replicas are unique. It has at most LIMIT_MANIFEST_CHILDREN children, replicas
- * included. */
+/* A manifest as POST /v1/apply accepts it. Every spec is checked and canonical, and the names of
+ * its entries and their replicas are unique. It has at most LIMIT_MANIFEST_CHILDREN children,
+ * replicas included. */
 struct manifest {
     char *supervisor;                       /* NULL: each child's own */
     Brood__SupervisorSpec *supervisor_spec; /* NULL: left as it is */
@@ -28,7 +28,7 @@ struct manifest {
 struct cJSON;
 bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault);
 void manifest_clear(struct manifest *manifest);
-/* Sets what the manifest says in an initialised command, which borrows it. */
+/* Fills in an initialised command, which borrows from the manifest. */
 void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command);
 
 /* Validates the field "by" of a manifest or a request. Accepts NULL. */

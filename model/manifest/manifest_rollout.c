@@ -120,7 +120,7 @@ static bool read_start_first(struct reading *reading, size_t position, const str
 
 static bool read_entry(struct reading *reading, size_t position);
 
-/* Reads the entry that it names too, which is how a cycle shows. */
+/* Also reads the entry that `item` names, which detects cycles. */
 static bool read_predecessor(struct reading *reading, size_t position, const cJSON *item,
                              const struct json_path *parent)
 {

@@ -1,4 +1,4 @@
-/* manifest_rollout.h — what a manifest says of its rollout. Private to manifest.c. */
+/* manifest_rollout.h — parses the rollout settings of a manifest. Private to manifest.c. */
 #ifndef BROOD_MODEL_MANIFEST_MANIFEST_ROLLOUT_H
 #define BROOD_MODEL_MANIFEST_MANIFEST_ROLLOUT_H
 

@@ -27,7 +27,8 @@ int64_t replica_index(const char *service, const char *name);
 
 /* With start_first, "web.next" serves while "web" is replaced. */
 #define SURGE_SUFFIX ".next"
-/* Why the child `name` can have no surge replica with this spec (static), or NULL. */
+/* The reason (a static string) why the child `name` cannot have a surge replica with this spec, or
+ * NULL. */
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec);
 
 #endif

@@ -6,7 +6,7 @@
 
 #define VARIABLE "${BROOD_ARTIFACTS}"
 #define TARGET_SIZE 255
-#define FOLDER_DIGITS 40 /* paths stay short, and nobody finds two contents with one name */
+#define FOLDER_DIGITS 40 /* short enough for paths, long enough to prevent collisions */
 
 bool sha256_is_valid(const char *text)
 {

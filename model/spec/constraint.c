@@ -32,7 +32,8 @@ static const char *take_label(const char *text, struct constraint *constraint)
     return skip_blanks(text + size);
 }
 
-/* Without blanks around it; false when nothing is left, or more than fits. */
+/* Copies the value without surrounding blanks. Returns false if it is empty, too long or
+ * malformed. */
 static bool parse_value(const char *text, struct constraint *constraint)
 {
     text = skip_blanks(text);
@@ -49,7 +50,7 @@ static bool parse_value(const char *text, struct constraint *constraint)
     return true;
 }
 
-/* "in (a, b)": `text` begins behind the "in". None of the list may be empty. */
+/* "in (a, b)": `text` begins after the "in". No item may be empty. */
 static bool parse_list(const char *text, struct constraint *constraint)
 {
     text = skip_blanks(text);
@@ -104,7 +105,8 @@ bool constraint_parse(const char *text, struct constraint *constraint)
 
 /* ------------------------------------------------------------------- order */
 
-/* Whole numbers with points between them; one "-" in front. Returns how many points, or -1. */
+/* Returns the number of dots in dot-separated integers with an optional leading "-", or -1 for
+ * other text. */
 static int count_points(const char *text)
 {
     int points = 0;
@@ -124,7 +126,7 @@ static size_t digits(const char *text)
     return strspn(text, "0123456789");
 }
 
-/* Two runs of digits as whole numbers of any size. */
+/* Compares two digit strings as integers of any size. */
 static int compare_whole(const char *a, size_t a_size, const char *b, size_t b_size)
 {
     for (; a_size > 1 && *a == '0'; a_size--)
@@ -135,7 +137,7 @@ static int compare_whole(const char *a, size_t a_size, const char *b, size_t b_s
     return memcmp(a, b, a_size);
 }
 
-/* Two runs of digits as what follows a decimal point: 0.5 is 0.50. */
+/* Compares two digit strings as decimal fractions: 0.5 equals 0.50. */
 static int compare_fraction(const char *a, const char *b)
 {
     while (*a != '\0' || *b != '\0') {
@@ -145,7 +147,7 @@ static int compare_fraction(const char *a, const char *b)
     return 0;
 }
 
-/* Part by part; a part that is not there counts as 0. Of decimals, the second part is a
+/* Compares part by part; a missing part counts as 0. With `decimals`, the second part is a
  * fraction. */
 static int compare_parts(const char *a, const char *b, bool decimals)
 {
@@ -161,7 +163,7 @@ static int compare_parts(const char *a, const char *b, bool decimals)
     return 0;
 }
 
-/* "v6.1" is a version, however few points it has. */
+/* "v6.1" is a version, regardless of its number of dots. */
 static const char *skip_v(const char *text, bool *version)
 {
     if (*text != 'v' || !g_ascii_isdigit(text[1])) return text;

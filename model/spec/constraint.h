@@ -5,10 +5,10 @@
 #include "model/brood.pb-c.h"
 #include "model/fault.h"
 
-/* One constraint of placement.require, such as `zone == a` or `cores >= 8`. Order is that of what
- * the values look like: numbers (-1 < 2.5 < 10), or versions when one of them has two points or
- * more (1.9.2 < 1.10), or a 'v' in front (v6.1 < 6.10). A value that is neither is not comparable,
- * and such a constraint does not hold. Equality is that of the text. */
+/* One constraint of placement.require, such as `zone == a` or `cores >= 8`. Values are ordered as
+ * numbers (-1 < 2.5 < 10), or as versions if one of them has two or more dots (1.9.2 < 1.10) or a
+ * leading 'v' (v6.1 < 6.10). Other values are not comparable, and such a constraint is not met.
+ * Equality compares the text. */
 enum constraint_kind {
     CONSTRAINT_EQUAL,
     CONSTRAINT_NOT_EQUAL,
@@ -30,7 +30,7 @@ struct constraint {
     char value[256];
 };
 bool constraint_parse(const char *text, struct constraint *constraint);
-/* May it be a label's key, so that a constraint can name it? */
+/* Whether `key` is a valid label key, which a constraint can refer to. */
 bool label_is_valid(const char *key);
 /* Validates the labels of the node `node`: their number, keys and lengths, and that LABEL_NODE
  * names no other node. The fault's field is "/labels/KEY". */
@@ -39,7 +39,7 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
 /* Does it hold for the node with this name and these labels? */
 bool constraint_holds(const struct constraint *constraint, const char *node,
                       Brood__StringEntry *const *labels, size_t count);
-/* Of a node; the fault's field is "/weight". */
+/* Validates a node's weight. The fault's field is "/weight". */
 bool weight_check(uint32_t weight, struct fault *fault);
 
 #endif

@@ -18,11 +18,11 @@
 #define PORT_LABEL_SIZE 32
 #define KEY_SIZE 128
 #define NOFILE_MIN 16
-#define MEMORY_MIN 1048576 /* with less no program gets as far as its main */
+#define MEMORY_MIN 1048576 /* with less, no program even reaches main */
 #define MEMORY_MAX (INT64_C(1) << 50)
-#define CPU_MIN 10 /* the kernel's shortest quota, in a tenth of a second */
+#define CPU_MIN 10 /* the kernel's smallest quota per period of 100 ms */
 #define CPU_MAX 1000000
-#define PIDS_MAX (1 << 22) /* the kernel has no more numbers */
+#define PIDS_MAX (1 << 22) /* the kernel's maximum */
 #define NOFILE_MAX (1u << 30)
 #define LOG_BYTES_MIN 4096
 #define LOG_BYTES_MAX (UINT64_C(1) << 40)
@@ -136,7 +136,7 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
                        "secrets", at, fault);
 }
 
-/* Command and environment travel to the warden in one message, with a NUL behind each string. */
+/* Command and environment travel to the warden in one message, with a NUL after each string. */
 static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path *at,
                             struct fault *fault)
 {

@@ -21,9 +21,9 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 /* Validates again what depends on the secrets, once stored ones have been added (secrets.h). */
 bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
 
-/* Brings a checked spec into the one form in which equal specs have equal bytes: fields equal to
- * their defaults are unset, a sub-message without fields is removed, maps are sorted by key, groups
- * sorted without repeats. A spec with a schedule becomes temporary. */
+/* Converts a validated spec to its canonical form, in which equal specs have equal bytes: fields
+ * equal to their defaults are unset, a sub-message without fields is removed, maps are sorted by
+ * key, groups sorted without repeats. A spec with a schedule becomes temporary. */
 void spec_canonicalise(Brood__ChildSpec *spec);
 
 /* Adds what `spec_canonicalise` leaves out, so that every default shows: sub-messages that have
@@ -53,7 +53,7 @@ const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
  * nodes that have registered with its level. 1: artifacts, secrets, reloads, the runner, stop
  * delays, time limits, retries, minimum restart delays. */
 #define SPEC_LEVEL 1
-/* The lowest that carries out all of a canonical spec. */
+/* The lowest level that supports every field of a canonical spec. */
 unsigned spec_level(const Brood__ChildSpec *spec);
 
 /* Whether a canonical spec has a field that only a runner (runner/) can carry out, or is bound. */
@@ -67,10 +67,10 @@ bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct 
 /* A copy in canonical form, in which equal specs have equal bytes. For message_free. */
 Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec);
 
-/* A name for something that brood does not run: an address, ports that are not 0, meta as a
- * child's, ttl_ms within its bounds. */
+/* Validates an external name: it needs an address, nonzero ports, meta as for a child, and ttl_ms
+ * within its limits. */
 bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault);
-/* Brings a checked one into the form in which equal ones have equal bytes. */
+/* Converts a validated NameSpec to its canonical form, in which equal specs have equal bytes. */
 void name_spec_canonicalise(Brood__NameSpec *spec);
 
 #endif

@@ -59,7 +59,7 @@ static bool fields_equal(const ProtobufCFieldDescriptor *field, const ProtobufCM
     return values_equal(field, (const char *)a + field->offset, (const char *)b + field->offset);
 }
 
-/* A message that is not there equals one without fields. */
+/* An absent message equals one without fields. */
 static bool messages_equal(const ProtobufCMessageDescriptor *type, const ProtobufCMessage *a,
                            const ProtobufCMessage *b)
 {
@@ -98,8 +98,8 @@ char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 
 /* -------------------------------------------------- effects of a change */
 
-/* The fields that a process gets at its start and cannot get again. The servers or the agent apply
- * a change of any other field while the process runs. */
+/* The fields that a process receives only at its start. The servers or the agent apply a change of
+ * any other field while the process runs. */
 static const char *const fixed_at_start[] = {
     "command", "env",       "secrets",   "cwd",       "user",        "umask",   "ports",
     "limits",  "partition", "channel",   "env_files", "directories", "process", "sandbox",
@@ -116,7 +116,7 @@ static int64_t watchdog_ms(const Brood__ChildSpec *spec)
     return health->interval_ms * (int64_t)health->failures;
 }
 
-/* The runner has the commands from its start. The agent sends the signal. */
+/* The runner receives the commands when it starts. The agent sends the signal. */
 static bool same_reload_commands(const Brood__Reload *a, const Brood__Reload *b)
 {
     if (a->n_commands != b->n_commands) return false;

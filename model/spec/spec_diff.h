@@ -23,7 +23,7 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
  * history of failures still applies. */
 bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
-/* Whether a process that goes on running is reloaded when its spec changes from `a` to `b`. */
+/* Whether a process that keeps running is reloaded when its spec changes from `a` to `b`. */
 bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
 /* [{"field": "/env/MODE", "from": "test", "to": "prod"}, …] for cJSON_Delete. Objects are compared

@@ -26,7 +26,7 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     if (field->label == PROTOBUF_C_LABEL_REQUIRED) return true;
     if (field->type == PROTOBUF_C_TYPE_STRING) {
         char **string = (char **)member;
-        /* protobuf-c marks an unset string by the very pointer of its default. */
+        /* protobuf-c marks an unset string by a pointer to its default value. */
         char *unset = (char *)field->default_value;
         if (*string != NULL && unset != NULL && *string != unset && strcmp(*string, unset) == 0) {
             free(*string);
@@ -100,14 +100,14 @@ static void sort_exit_codes(Brood__ChildSpec *spec)
 /* 022 and 0022 are the same. */
 static void write_umask(Brood__ChildSpec *spec)
 {
-    /* protobuf-c marks an unset string by the very pointer of its default. */
+    /* protobuf-c marks an unset string by a pointer to its default value. */
     if (spec->umask == NULL || spec->umask == brood__child_spec__umask__default_value) return;
     char *whole = g_strdup_printf("%04o", (unsigned)strtoul(spec->umask, NULL, 8));
     free(spec->umask);
     spec->umask = whole;
 }
 
-/* /srv/ and /srv are the same; / is where a child starts that names no directory. */
+/* /srv/ and /srv are the same; / is the default working directory. */
 static void write_directory(Brood__ChildSpec *spec)
 {
     if (spec->cwd == NULL) return;

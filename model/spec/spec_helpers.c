@@ -34,7 +34,7 @@ bool check_time(int64_t value, int64_t min, const char *key, const struct json_p
 bool check_share(double value, double min, double max, const char *key, const struct json_path *at,
                  struct fault *fault)
 {
-    if (value >= min && value <= max) return true; /* not so for a NaN */
+    if (value >= min && value <= max) return true; /* false for NaN */
     return json_path_refuse_key(at, key, fault, "%s is %g, but must be between %g and %g", key,
                                 value, min, max);
 }

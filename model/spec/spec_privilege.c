@@ -29,7 +29,7 @@ static const char *field_of_process(const Brood__Process *process)
     if (process->nice < 0) return "/process/nice";
     if (process->oom_score_adjust < 0) return "/process/oom_score_adjust";
     if (process->pid_file != NULL) return "/process/pid_file"; /* root opens it */
-    /* Only the node knows whether a limit is raised. That of files gives no privilege. */
+    /* Only the node knows whether a limit is raised. Raising nofile gives no privilege. */
     for (size_t i = 0; i < process->n_rlimits; i++)
         if (strcmp(process->rlimits[i]->key, "nofile") != 0) return "/process/rlimits";
     return NULL;
@@ -37,13 +37,12 @@ static const char *field_of_process(const Brood__Process *process)
 
 const char *spec_privileged_field(const Brood__ChildSpec *spec)
 {
-    if (spec->user == NULL) return "/user";         /* it runs as the agent does */
-    if (spec->n_env_files > 0) return "/env_files"; /* root reads them */
-    if (spec->n_directories > 0)
-        return "/directories"; /* root gives them away, /var/lib/dpkg too */
+    if (spec->user == NULL) return "/user";             /* it runs as the agent does */
+    if (spec->n_env_files > 0) return "/env_files";     /* root reads them */
+    if (spec->n_directories > 0) return "/directories"; /* root chowns them, even /var/lib/dpkg */
     if (spec->reload != NULL && any_privileged(spec->reload->commands, spec->reload->n_commands))
         return "/reload/commands";
-    /* Mounts of one's own choice can mislead a set-user-ID program. */
+    /* User-chosen mounts can mislead a set-user-ID program. */
     const Brood__Sandbox *sandbox = spec->sandbox;
     if (sandbox != NULL && !sandbox->no_new_privileges && sandbox->n_read_only > 0)
         return "/sandbox/read_only";

@@ -1,4 +1,5 @@
-/* spec_privilege.h — does a spec require more of a node than its `user` could do there? Pure. */
+/* spec_privilege.h — finds the fields of a spec that need more privileges than its `user` has.
+ * Pure. */
 #ifndef BROOD_MODEL_SPEC_SPEC_PRIVILEGE_H
 #define BROOD_MODEL_SPEC_SPEC_PRIVILEGE_H
 

@@ -18,7 +18,7 @@ static bool is_among(char letter, const char *set)
 
 /* ---------------------------------------------------------------- files */
 
-/* Each take_ function appends what it reads, and returns the place behind it. */
+/* Each take_ function appends what it reads, and returns the position after it. */
 static const char *take_quoted(const char *at, GString *value)
 {
     char quote = *at++;
