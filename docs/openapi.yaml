@@ -45,7 +45,7 @@ tags:
   - name: events
     description: "The cluster’s event history"
   - name: tokens
-    description: "Who may do what"
+    description: "Authentication and access rights"
   - name: health
     description: "Health checks and metrics"
   - name: agents
@@ -72,7 +72,7 @@ paths:
           description: "Registered. The response says which live children to keep and which to kill"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/AgentRegistered"}}}
         "204":
-          description: "With `dry_run`: it would be done"
+          description: "With `dry_run`: the request would succeed"
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -129,14 +129,14 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "This server knows no such node (yet)"
+          description: "The node is not known to this server (yet)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/blobs/{sha256}:
     get:
       operationId: getAgentBlob
       tags: ["agents"]
-      summary: "Download a blob that a child of this node names"
+      summary: "Download a blob that a child on this node uses"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
@@ -146,14 +146,14 @@ paths:
           description: "The file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "206":
-          description: "The rest of it"
+          description: "The requested range of the file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "429":
-          description: "Too many transfers are under way"
+          description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/reports:
@@ -388,7 +388,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
-          description: "It is being removed"
+          description: "The supervisor is being removed"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -511,7 +511,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "There is no such supervisor"
+          description: "The supervisor does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
           description: "`exists`: the name is taken (see `child`); `limit`: the supervisor has reached max_children; `conflict`: the child cannot start (see the reason)"
@@ -561,7 +561,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "There is no such supervisor"
+          description: "The supervisor does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
           description: "`limit`; or `conflict`: the name belongs to a service or a replica, or the child cannot reach the state in `wait`"
@@ -817,7 +817,7 @@ paths:
       operationId: moveChild
       tags: ["children"]
       summary: "Move a child: stop it, then start it elsewhere"
-      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its present node cancels that. A replica of a per-node service cannot be moved (409). Nor can a child that is bound to its data, without `rebind`."
+      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its current node cancels the pending move. A replica of a per-node service cannot be moved (409). A child that is bound to its data can be moved only with `rebind`."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -852,7 +852,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "There is no such child or node"
+          description: "The child or the node does not exist"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
           description: "No other node fits, or the child is bound to its data"
@@ -896,8 +896,8 @@ paths:
     post:
       operationId: reloadChild
       tags: ["children"]
-      summary: "Make a child read its configuration again"
-      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The answer does not wait for that: follow the child’s `reload.state` with a blocking query."
+      summary: "Reload a child’s configuration"
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The response does not wait for the reload to finish: follow the child’s `reload.state` with a blocking query."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -924,7 +924,7 @@ paths:
       operationId: beginRun
       tags: ["children"]
       summary: "Store the spec of a job and run it"
-      description: "Like a PUT of the child, but a run begins even if the spec is unchanged, and even if the child was stopped. `run.number` in the response is that run. While a run is in progress the request is refused and changes nothing, unless it has another program and the run has no node or belongs to a transient child. Send an Idempotency-Key, so that a repeated request does not run the job twice."
+      description: "Like a PUT of the child, but a run begins even if the spec is unchanged, and even if the child was stopped. `run.number` in the response identifies that run. While a run is in progress the request is refused and changes nothing, with one exception: the spec has a different program, and the run either has no node or belongs to a transient child. Send an Idempotency-Key, so that a repeated request does not run the job twice."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -959,8 +959,8 @@ paths:
     get:
       operationId: listRuns
       tags: ["children"]
-      summary: "List the runs that a child remembers"
-      description: "Those in progress, the last `keep_runs` that have ended, and the open failure. A permanent child has none."
+      summary: "List the retained runs of a child"
+      description: "Returns the runs in progress, the last `keep_runs` finished runs, and the child’s `failed_run`. A permanent child has no runs."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
         - {"$ref": "#/components/parameters/stale"}
@@ -970,7 +970,7 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "run", "in": "query", "description": "Respond with this one alone", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "run", "in": "query", "description": "Return only the run with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
           description: "Newest first. With `run`: one Run"
@@ -1012,7 +1012,7 @@ paths:
       operationId: triggerChild
       tags: ["children"]
       summary: "Run a scheduled job now"
-      description: "Begins a run without a due time, also while the schedule is paused. The child’s `run` in the response is that run."
+      description: "Begins a run without a due time, even while the schedule is paused. The child’s `run` in the response is that run."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1030,7 +1030,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The child has no schedule or is stopped, or its overlap policy allows no further run at present"
+          description: "The child has no schedule or is stopped, or its overlap policy allows no further run at the moment"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1066,7 +1066,7 @@ paths:
       operationId: resumeChild
       tags: ["children"]
       summary: "Resume the schedule of a job"
-      description: "The job runs again at its next due time. A schedule that is not paused, but more than a minute ahead of the leader’s clock (the alarm `schedules_ahead`), continues from the present."
+      description: "The job runs again at its next due time. If the schedule is not paused but is more than a minute ahead of the leader’s clock (the alarm `schedules_ahead`), it continues from the current time."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1093,7 +1093,7 @@ paths:
       operationId: rollbackChild
       tags: ["children"]
       summary: "Return a child to an earlier generation"
-      description: "Makes a new generation from the earlier spec. Secrets that were changed since stay."
+      description: "Creates a new generation from the earlier spec. Secrets that have changed since then keep their current values."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1109,7 +1109,7 @@ paths:
             example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1144,7 +1144,7 @@ paths:
           schema: {"type": "boolean"}
         - name: epoch
           in: query
-          description: "Only this epoch’s output, from the node that ran it; 404 if that node has none of an earlier epoch"
+          description: "Only this epoch’s output, from the node that ran it; 404 if it is an earlier epoch and that node has no output of it"
           schema: {"type": "integer", "format": "int64", "minimum": 0}
         - name: timestamps
           in: query
@@ -1156,7 +1156,7 @@ paths:
           schema: {"type": "boolean"}
         - name: X-Brood-Keep-Alive
           in: header
-          description: "With `follow` and `positions` or `incarnations`, and any value: send an empty line every 15 s, so that a proxy keeps the stream open. Server-sent events always get a comment instead"
+          description: "If set to any value, together with `follow` and either `positions` or `incarnations`: send an empty line every 15 s, so that a proxy keeps the stream open. Server-sent events always get a comment instead"
           schema: {"type": "string"}
         - name: positions
           in: query
@@ -1188,7 +1188,7 @@ paths:
       operationId: listGenerations
       tags: ["children"]
       summary: "List the specs that a child has had"
-      description: "The current one and up to 20 earlier ones, as far as their differences fit in 16 KiB. The one that a rollback would return to is always kept. A replica has only its current one: see the revisions of its service."
+      description: "Returns the current generation and up to 20 earlier ones, as long as their differences fit in 16 KiB. The generation that a rollback would return to is always kept. A replica has only its current generation; see the revisions of its service."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1198,7 +1198,7 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "generation", "in": "query", "description": "Answer with this one alone", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "generation", "in": "query", "description": "Return only the generation with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
           description: "Newest first. With `generation`: one Generation"
@@ -1303,7 +1303,7 @@ paths:
       operationId: updateService
       tags: ["services"]
       summary: "Set or remove secrets of a service"
-      description: "Makes a new revision, and replaces the replicas within the availability budget. If a deployment is already changing the service, that one carries out the change."
+      description: "Creates a new revision, and replaces the replicas within the availability budget. If a deployment is already changing the service, that deployment carries out the change."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1318,7 +1318,7 @@ paths:
             example: {"secrets": {"DB_PASSWORD": "correct horse"}}
       responses:
         "200":
-          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1359,7 +1359,7 @@ paths:
       operationId: listRevisions
       tags: ["services"]
       summary: "List the revisions of a service"
-      description: "The current one and up to 20 earlier ones, as far as their differences fit in 16 KiB. The one that a rollback would return to is always kept."
+      description: "Returns the current revision and up to 20 earlier ones, as long as their differences fit in 16 KiB. The revision that a rollback would return to is always kept."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1409,7 +1409,7 @@ paths:
       operationId: stopService
       tags: ["services"]
       summary: "Stop all replicas of a service"
-      description: "They stop at once, regardless of the availability budget. Replicas that are added later are stopped too."
+      description: "The replicas stop at once, regardless of the availability budget. Replicas that are added later are stopped too."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1448,7 +1448,7 @@ paths:
             example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1496,8 +1496,8 @@ paths:
     post:
       operationId: reloadService
       tags: ["services"]
-      summary: "Make each running replica read its configuration again"
-      description: "The response does not wait for that: follow each replica’s `reload.state`."
+      summary: "Reload the configuration of each running replica"
+      description: "The response does not wait for the reloads to finish: follow each replica’s `reload.state`."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1524,7 +1524,7 @@ paths:
       operationId: scaleService
       tags: ["services"]
       summary: "Change the number of replicas"
-      description: "Surplus replicas are removed within the availability budget. If a deployment is already changing the service, that one carries out the change."
+      description: "Surplus replicas are removed within the availability budget. If a deployment is already changing the service, that deployment carries out the change."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1540,7 +1540,7 @@ paths:
             example: {"count": 2}
       responses:
         "200":
-          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1557,7 +1557,7 @@ paths:
       operationId: rollbackService
       tags: ["services"]
       summary: "Return a service to an earlier revision"
-      description: "Makes a new revision from the earlier template, for all replicas. The count stays, and so do secrets that were changed since. During a deployment, a request without `revision` rolls that deployment back."
+      description: "Creates a new revision from the earlier template, for all replicas. The count does not change, and secrets that have changed since then keep their current values. During a deployment, a request without `revision` rolls that deployment back."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1573,7 +1573,7 @@ paths:
             example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
-          description: "`deployment` is the one to follow; null if there is nothing to do, and in a dry run"
+          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1676,7 +1676,7 @@ paths:
           description: "With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
-          description: "The name is free"
+          description: "The name was unregistered"
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -1691,8 +1691,8 @@ paths:
     get:
       operationId: listNameMembers
       tags: ["names"]
-      summary: "List the locations that a name leads to"
-      description: "This is how DNS and templates resolve a name. A registered name or a child leads to itself; but while a child that is no replica is not ready, and its surge replica is, it leads to that. A service leads to the group of its name, which includes its replicas."
+      summary: "List the locations that a name resolves to"
+      description: "DNS and templates resolve names this way. A registered name or a child resolves to itself. The exception is a child that is not a replica and is not ready: if its surge replica is ready, the name resolves to the surge replica. A service resolves to the group with the same name, which includes its replicas."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1835,14 +1835,14 @@ paths:
       operationId: applyManifest
       tags: ["apply"]
       summary: "Apply a manifest: many children, all or nothing"
-      description: "The manifest is accepted as one log entry, which makes a deployment. With `update`, `after` or `start_first` that changes the children step by step; otherwise all change at once (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. So does a repeated Idempotency-Key; that plan has what is left to do. A token that may deploy nothing can use `dry_run` for what it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
+      description: "The manifest is accepted as one log entry, which creates a deployment. With `update`, `after` or `start_first`, the deployment changes the children step by step; otherwise all change at once (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
-        - {"name": "wait", "in": "query", "description": "Answer when the deployment is no longer running. Unless it has succeeded, the answer is 409 with the member `deployment`; also after timeout_ms", "schema": {"type": "string", "enum": ["running"]}}
+        - {"name": "wait", "in": "query", "description": "Respond when the deployment is no longer running, or after timeout_ms. Unless the deployment has succeeded, the response is 409 with the member `deployment`", "schema": {"type": "string", "enum": ["running"]}}
         - {"name": "timeout_ms", "in": "query", "description": "Timeout for `wait` (default 300000)", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
         - name: if_index
@@ -1888,9 +1888,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "owner", "in": "query", "description": "Only those of this owner", "schema": {"type": "string"}}
-        - {"name": "supervisor", "in": "query", "description": "Only those of this supervisor", "schema": {"type": "string"}}
-        - {"name": "state", "in": "query", "description": "Only those in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
+        - {"name": "owner", "in": "query", "description": "Only deployments of this owner", "schema": {"type": "string"}}
+        - {"name": "supervisor", "in": "query", "description": "Only deployments of this supervisor", "schema": {"type": "string"}}
+        - {"name": "state", "in": "query", "description": "Only deployments in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
       responses:
         "200":
           description: "Newest first"
@@ -1906,7 +1906,7 @@ paths:
       operationId: getDeployment
       tags: ["apply"]
       summary: "Get a deployment"
-      description: "To follow it, repeat with `index` until its state is not `running`."
+      description: "To follow a deployment, repeat the request with `index` until the state is no longer `running`."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1932,7 +1932,7 @@ paths:
       operationId: pauseDeployment
       tags: ["apply"]
       summary: "Pause a deployment"
-      description: "No further child is changed, and the deadline does not count."
+      description: "No further child is changed, and the deadline is suspended."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1955,7 +1955,7 @@ paths:
       operationId: resumeDeployment
       tags: ["apply"]
       summary: "Resume a paused deployment"
-      description: "Children that have failed get another try. A deployment that awaits promotion cannot be resumed."
+      description: "Children that have failed are retried. A deployment that awaits promotion cannot be resumed."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2023,8 +2023,8 @@ paths:
     post:
       operationId: rollbackDeployment
       tags: ["apply"]
-      summary: "Take a deployment back"
-      description: "One that is running or paused turns back, and ends as `rolled_back`. One that has ended is taken back by a new deployment, which is the response."
+      summary: "Roll back a deployment"
+      description: "A running or paused deployment is reversed, and ends as `rolled_back`. A finished deployment is rolled back by a new deployment, which the response describes."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2047,15 +2047,15 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "A later release has changed the same service or child, or the deployment only created things or only ran jobs"
+          description: "A later release has changed the same service or child, or the deployment only created services or children, or only ran jobs"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments/{id}/restore:
     post:
       operationId: restoreDeployment
       tags: ["apply"]
-      summary: "Return a manifest to the release of a deployment"
-      description: "A new deployment takes back all later releases of the same owner and supervisor."
+      summary: "Restore the release of an earlier deployment"
+      description: "A new deployment rolls back all later releases of the same owner and supervisor."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2097,11 +2097,11 @@ paths:
         - {"$ref": "#/components/parameters/cursor"}
         - name: missing
           in: query
-          description: "Only those whose file the answering server lacks; with `stale`, that is the one asked"
+          description: "Only blobs whose file is missing on the responding server. With `stale`, that is the server that received the request"
           schema: {"type": "boolean"}
       responses:
         "200":
-          description: "Sorted by sum"
+          description: "Sorted by checksum"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobList"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -2140,10 +2140,10 @@ paths:
       operationId: pushBlob
       tags: ["blobs"]
       summary: "Store a file on all servers"
-      description: "The body is the file, of 1 byte to 4 GiB, with a Content-Length and any content type. It is acknowledged once every server has it on disk. Without a body, the request renews a blob that the cluster has, or answers 404. Safe to repeat."
+      description: "The body is the file, of 1 byte to 4 GiB, with a Content-Length and any content type. It is acknowledged once every server has it on disk. Without a body, the request renews a blob that the cluster already has, or returns 404. Safe to repeat."
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
-        - {"name": "majority", "in": "query", "description": "Succeed once most servers have it; the others copy it later", "schema": {"type": "boolean"}}
+        - {"name": "majority", "in": "query", "description": "Succeed once a majority of the servers have the file; the others copy it later", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2151,7 +2151,7 @@ paths:
         content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}, "example": "#!/bin/sh\necho hello\n"}}
       responses:
         "200":
-          description: "The cluster had it. With `dry_run`: a Step"
+          description: "The cluster already had the file. With `dry_run`: a Step"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/BlobRecord"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "201":
           description: "Stored"
@@ -2161,16 +2161,16 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404":
-          description: "There is no body, and the cluster does not have the file"
+          description: "The request has no body, and the cluster does not have the file"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "409":
-          description: "A server has no room for it (`limit`)"
+          description: "A server does not have enough space for the file (`limit`)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413":
           description: "Larger than 4 GiB"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "429":
-          description: "Too many transfers are under way"
+          description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
@@ -2196,7 +2196,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "A kept generation names it"
+          description: "A retained generation uses the blob"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -2213,39 +2213,39 @@ paths:
           description: "The file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "206":
-          description: "The rest of it"
+          description: "The requested range of the file"
           content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "429":
-          description: "Too many transfers are under way"
+          description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/blobs/{sha256}/copy:
     put:
       operationId: copyBlob
       tags: ["blobs"]
-      summary: "Have this server copy a blob from another"
+      summary: "Copy a blob to this server from another server"
       description: "Sent by the leader during a push."
       parameters:
         - {"name": "sha256", "in": "path", "required": true, "schema": {"type": "string", "pattern": "^[0-9a-f]{64}$"}, "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
-        - {"name": "size_bytes", "in": "query", "description": "Of the file", "schema": {"type": "integer", "format": "int64"}, "example": 21}
-        - {"name": "from", "in": "query", "description": "The id of the server to ask first", "schema": {"type": "integer", "format": "int64"}}
+        - {"name": "size_bytes", "in": "query", "description": "The size of the file", "schema": {"type": "integer", "format": "int64"}, "example": 21}
+        - {"name": "from", "in": "query", "description": "The id of the server to try first", "schema": {"type": "integer", "format": "int64"}}
         - {"name": "asked_index", "in": "query", "description": "The revision at which the push began", "schema": {"type": "integer", "format": "int64"}}
       responses:
         "204":
-          description: "It is on this server's disk"
+          description: "The blob is on this server's disk"
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "No room (`limit`)"
+          description: "Not enough space (`limit`)"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "429":
-          description: "Too many transfers are under way"
+          description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
@@ -2254,7 +2254,7 @@ paths:
       operationId: getUsage
       tags: ["nodes"]
       summary: "Get the resource usage of nodes and children"
-      description: "The server that receives the request asks the agents, which take a sample every 5 seconds. A value that is not known is null. Children outside the token’s scope are left out. With `name` or `service`, only the nodes of those children are listed. See docs/guides/monitoring.md."
+      description: "The server that receives the request queries the agents, which take a sample every 5 seconds. A value that is not known is null. Children outside the token’s scope are left out. With `name` or `service`, only the nodes of those children are listed. See docs/guides/monitoring.md."
       parameters:
         - {"name": "node", "in": "query", "description": "Only this node", "schema": {"type": "string", "example": "n1"}}
         - {"name": "name", "in": "query", "description": "Only this child", "schema": {"type": "string", "example": "web"}}
@@ -2270,7 +2270,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "429":
-          description: "Too many of these requests are under way"
+          description: "Too many usage requests are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes:
@@ -2422,7 +2422,7 @@ paths:
       operationId: drainNode
       tags: ["nodes"]
       summary: "Move a node’s children away"
-      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, which causes a `budget_overridden` event of the node. A running job is left to finish; if `force` or the deadline stops it, the node gets a `job_interrupted` event. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
+      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, and the node then gets a `budget_overridden` event. A running job is left to finish; if `force` or the deadline stops it, the node gets a `job_interrupted` event. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2471,7 +2471,7 @@ paths:
       operationId: confirmNodeDead
       tags: ["nodes"]
       summary: "Confirm that no process is running on a node any more"
-      description: "The node’s children, including those with the policy `hold`, start elsewhere immediately. If you are wrong, a name may run twice. The `confirmed_dead` event and the node’s reason record who confirmed it and why. It is refused (409) while the node renews its lease, even if it is `silent` because its agent hangs."
+      description: "The node’s children, including those with the policy `hold`, start elsewhere immediately. If you are wrong, a name may run twice. The `confirmed_dead` event and the node’s reason record who confirmed it and why. The request is refused (409) while the node renews its lease, even if it is `silent` because its agent hangs."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2488,7 +2488,7 @@ paths:
           description: "The node"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
         "204":
-          description: "The node is a witness that a recovered cluster waits for, and has no record of"
+          description: "The node is a witness that a recovered cluster was waiting for, and the cluster has no record of the node"
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2557,7 +2557,7 @@ paths:
       operationId: getOwnToken
       tags: ["tokens"]
       summary: "Show the caller’s token"
-      description: "An open server shows a request without a token as `anonymous`, with admin for all."
+      description: "A server that does not require tokens shows a request without a token as `anonymous`, with the right `admin` in the scope `all`."
       parameters:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
@@ -2573,7 +2573,7 @@ paths:
       operationId: listTokens
       tags: ["tokens"]
       summary: "List tokens"
-      description: "Those that the caller may manage, expired ones included. A caller with an expiry does not see those that outlive it, except the tokens of nodes."
+      description: "Returns the tokens that the caller may manage, including expired ones. If the caller’s token has an expiry time, tokens that outlive it are omitted, except node tokens."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -2598,7 +2598,7 @@ paths:
       operationId: createToken
       tags: ["tokens"]
       summary: "Create a token"
-      description: "Only the hash of its secret is stored. To repeat this request under one Idempotency-Key, make the secret yourself and send its `sha256`; otherwise the repetition is a 409."
+      description: "Only the hash of its secret is stored. To repeat this request under one Idempotency-Key, generate the secret yourself and send its `sha256`; otherwise the repeated request returns 409."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2627,7 +2627,7 @@ paths:
       operationId: getToken
       tags: ["tokens"]
       summary: "Show a token"
-      description: "Without its secret."
+      description: "The secret is not included."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "t-17"}
         - {"$ref": "#/components/parameters/stale"}
@@ -2652,7 +2652,7 @@ paths:
       operationId: revokeToken
       tags: ["tokens"]
       summary: "Revoke a token"
-      description: "Its blocking queries end with 401, and its streams are closed."
+      description: "The token’s blocking queries end with 401, and its streams are closed."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "t-17"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2672,7 +2672,7 @@ paths:
       operationId: listRoutes
       tags: ["tokens"]
       summary: "List the routes and the right that each needs"
-      description: "The table by which this server admits requests."
+      description: "Returns the table that this server uses to authorize requests."
       parameters:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
@@ -2688,7 +2688,7 @@ paths:
       operationId: joinNode
       tags: ["agents"]
       summary: "Exchange a join token for the node’s own token"
-      description: "Uses the join token up, and replaces the node’s earlier token."
+      description: "Consumes the join token, and replaces the node’s earlier token."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2717,10 +2717,10 @@ paths:
       operationId: revokeNode
       tags: ["nodes"]
       summary: "Revoke a node’s credentials"
-      description: "Revokes its token, its unused join tokens, and its certificates so far. Its lease then runs out."
+      description: "Revokes the node’s token, its unused join tokens, and all certificates issued for it so far. Its lease then expires."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"name": "force", "in": "query", "description": "Also if no node has this name", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"name": "force", "in": "query", "description": "Revoke even if no node has this name", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2808,8 +2808,8 @@ paths:
     get:
       operationId: getTrace
       tags: ["cluster"]
-      summary: "Get this server’s last transitions"
-      description: "Its role in Raft, the nodes’ leases and the children’s states: the last 256 lines of each, kept in memory. Never forwarded, and works without a leader. The text is for people, and may change between releases."
+      summary: "Get this server’s recent state transitions"
+      description: "Covers the server’s Raft role, the nodes’ leases and the children’s states. The last 256 lines of each are kept in memory. The request is never forwarded, and works without a leader. The text is human-readable, and may change between releases."
       responses:
         "200":
           description: "One line per transition: seconds since 1970, topic (`server`, `lease` or `child`), text"
@@ -2871,7 +2871,7 @@ paths:
       operationId: removeServer
       tags: ["cluster"]
       summary: "Remove a server from the cluster"
-      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until most of the others have copied its blobs."
+      description: "A leader first transfers leadership. The removal is complete when `GET /v1/cluster` no longer lists the server. Its process exits with code 78, and its id is never reused. Returns 409 `conflict` if too few reachable voters would remain, while another server is joining or leaving, or until a majority of the other servers have copied its blobs."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The server’s id", "schema": {"type": "string"}, "example": "4"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2879,7 +2879,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "202":
-          description: "It is being removed"
+          description: "The supervisor is being removed"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
         "204":
           description: "With `dry_run`: the request is valid"
@@ -2919,7 +2919,7 @@ paths:
       operationId: resealSecrets
       tags: ["cluster"]
       summary: "Seal all stored secrets with the servers’ first key"
-      description: "Covers the specs of children and services, their earlier generations, and deployments. No generation changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot open stays as it is. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports what uses which key."
+      description: "Covers the specs of children and services, their earlier generations, and deployments. No generation changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -2960,9 +2960,9 @@ paths:
       operationId: getSnapshot
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
-      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; that needs `admin` for all."
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
       parameters:
-        - {"name": "plain_secrets", "in": "query", "description": "Download it even if it holds secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
+        - {"name": "plain_secrets", "in": "query", "description": "Download the snapshot even if it contains secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2975,7 +2975,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
-          description: "It would hold secrets that are not sealed, and plain_secrets is not given"
+          description: "The snapshot would contain secrets that are not sealed, and plain_secrets is not given"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         "504":
@@ -2986,8 +2986,8 @@ paths:
     get:
       operationId: listProblems
       tags: ["cluster"]
-      summary: "List what is wrong now"
-      description: "The problems that `brood status` shows, as far as the token may read their subjects; docs/guides/monitoring.md has the rules. Some depend on the time, so there is no blocking query: poll. Of the alarms that a server has about itself, only those of the responding server are included."
+      summary: "List current problems"
+      description: "Returns the problems that `brood status` shows, limited to subjects that the token may read; docs/guides/monitoring.md has the rules. Some depend on the time, so blocking queries are not supported; poll instead. The leader also includes the alarms that reachable servers have reported about themselves."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3029,7 +3029,7 @@ paths:
       operationId: listAgentTargets
       tags: ["health"]
       summary: "List the agents for Prometheus’ HTTP service discovery"
-      description: "Those of nodes that are lost or have left are omitted."
+      description: "Agents of nodes that are lost or have left are omitted."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3099,7 +3099,7 @@ paths:
       tags: ["health"]
       summary: "Is this server ready for requests?"
       security: []
-      description: "Ready means that its disk works, that it hears a leader, that it has caught up with the leader's log, and that the cluster knows of any change of its secrets keys. Wait for that before you stop the next server. HTTP/1.1 requires a `Host` header, which some load balancer checks omit. Without it, libmicrohttpd 1.0.1 (Debian 13) returns 400."
+      description: "Ready means that its disk works, that it is in contact with a leader, that it has caught up with the leader's log, and that the cluster knows of any change of its secrets keys. Wait for that before you stop the next server. HTTP/1.1 requires a `Host` header, which some load balancer checks omit. Without it, libmicrohttpd 1.0.1 (Debian 13) returns 400."
       parameters:
         - name: noleader
           in: query
@@ -3137,7 +3137,7 @@ paths:
     get:
       operationId: getOpenApi
       tags: ["health"]
-      summary: "This description"
+      summary: "Get this API description"
       security: []
       responses:
         "200":
@@ -3194,7 +3194,7 @@ components:
     index:
       name: index
       in: query
-      description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older copy (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. 503 `unavailable` from a follower that has not reached it"
+      description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older backup (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. 503 `unavailable` from a follower that has not reached it"
       schema: {"type": "integer", "format": "int64", "minimum": 0}
     wait_ms:
       name: wait_ms
@@ -3278,8 +3278,8 @@ components:
       description: "Any other problem: 401 (a bad certificate), 403 (a foreign Host or Origin), 405, 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (timeout; unknown_outcome: repeat the request)"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Redirect:
-      description: "With `redirect`, from a server that does not lead"
-      headers: {"Location": {"description": "The same request, to the leader", "schema": {"type": "string"}}}
+      description: "With `redirect`, from a server that is not the leader"
+      headers: {"Location": {"description": "The URL of the same request on the leader", "schema": {"type": "string"}}}
     NotModified:
       description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `deployment` and numbers of replicas"
   schemas:
@@ -3294,7 +3294,7 @@ components:
         detail: {"type": "string", "description": "A human-readable explanation"}
         code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter"}
-        retryable: {"type": "boolean", "description": "May the same request succeed later?"}
+        retryable: {"type": "boolean", "description": "Whether the same request may succeed later"}
         request_id: {"type": "string"}
         child: {"$ref": "#/components/schemas/Child"}
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
@@ -3335,39 +3335,39 @@ components:
       properties:
         command: {"type": "array", "description": "${MAINPID} is the main process", "minItems": 1, "items": {"type": "string"}, "example": ["/usr/sbin/nginx", "-t"]}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000}
-        ignore_failure: {"type": "boolean", "description": "Go on if it fails", "x-default": false}
+        ignore_failure: {"type": "boolean", "description": "Continue if the hook fails", "x-default": false}
         privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "x-default": "user"}
     ChildSpec:
       type: object
-      description: "The name is required too, unless the path has it"
+      description: "`name` is also required, unless it is in the path"
       required: ["command"]
       properties:
         name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$"}
         supervisor: {"type": "string", "x-default": "default"}
-        owner: {"type": "string", "description": "Whose manifest it belongs to", "nullable": true}
+        owner: {"type": "string", "description": "The owner of the manifest that the child belongs to", "nullable": true}
         service: {"type": "string", "description": "Set by the servers, in the spec of a service and of its replicas", "nullable": true, "readOnly": true}
         description: {"type": "string"}
         command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
         env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/guides/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
+        secrets: {"type": "object", "description": "Environment variables whose values never appear in a response (docs/guides/secrets.md). A string sets a secret, and null removes it. A secret is kept if it is omitted, or if it is given as the object that a GET returns", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         cwd: {"type": "string", "nullable": true}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
         user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
         umask: {"type": "string", "x-default": "0022"}
         env_files: {"type": "array", "description": "Absolute paths, read on the node; they override env. With `-` in front, a file may be missing", "maxItems": 32, "items": {"type": "string"}}
-        directories: {"type": "array", "description": "Made before each start, for the child’s user", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}}
+        directories: {"type": "array", "description": "Created before each start, and owned by the child’s user", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}}
         process: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/ProcessSpec"}]}
         sandbox: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Sandbox"}]}
         hooks: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Hooks"}]}
         reload: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/ReloadSpec"}]}
-        stop_mode: {"type": "string", "description": "Who gets stop_signal first", "enum": ["main", "all"], "x-default": "main"}
+        stop_mode: {"type": "string", "description": "Which processes receive stop_signal first", "enum": ["main", "all"], "x-default": "main"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent"}
         schedule: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Schedule"}]}
         success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer", "format": "int64"}}
         success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
         shutdown_ms: {"type": "integer", "format": "int64", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "x-default": 5000}
         stop_signal: {"type": "string", "x-default": "SIGTERM"}
-        stop_delay_ms: {"type": "integer", "format": "int64", "description": "How long a ready child keeps running after it has left discovery, before its stop hooks and stop_signal. Not after a failed check or at the end of the lease; a drain’s deadline shortens it", "minimum": 0, "x-default": 0}
+        stop_delay_ms: {"type": "integer", "format": "int64", "description": "How long a ready child keeps running after it has left discovery, before its stop hooks and stop_signal. The delay does not apply after a failed check or when the lease expires; a drain’s deadline shortens it", "minimum": 0, "x-default": 0}
         backoff: {"$ref": "#/components/schemas/Backoff"}
         restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
         ready: {"$ref": "#/components/schemas/ReadyCheck"}
@@ -3377,10 +3377,10 @@ components:
         meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
         placement: {"$ref": "#/components/schemas/Placement"}
         partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "x-default": "fence"}
-        retain_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Remove the child so long after its final exit, unless it has a `failed_run`; null: never. An apply stores null instead, because the next apply would run an expired job again"}
-        time_limit_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a temporary child: an attempt that takes longer is stopped, and has failed"}
-        retries: {"type": "integer", "format": "int64", "description": "Further starts after consecutive failures, at most 100; then the child has failed. null: 0 for a temporary child, and no limit for others", "nullable": true}
-        keep_runs: {"type": "integer", "format": "int64", "description": "How many ended runs are remembered, 1 to 1000", "x-default": 10}
+        retain_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Remove the child this long after its final exit, unless it has a `failed_run`; null: never. An apply stores null instead, because the next apply would run an expired job again"}
+        time_limit_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "For a temporary child: an attempt that takes longer is stopped, and counts as failed"}
+        retries: {"type": "integer", "format": "int64", "description": "How many times the child is restarted after consecutive failures before it becomes `failed`; at most 100. null: 0 for a temporary child, and no limit for others", "nullable": true}
+        keep_runs: {"type": "integer", "format": "int64", "description": "How many finished runs are kept, 1 to 1000", "x-default": 10}
         channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "x-default": false}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "x-default": 5000}
         limits: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Limits"}]}
@@ -3391,16 +3391,16 @@ components:
       properties:
         set: {"type": "boolean"}
         set_at: {"type": "string", "format": "date-time", "nullable": true}
-        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: it is stored plain"}
+        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted"}
     ManagedDirectory:
       type: object
       required: ["path"]
       additionalProperties: false
       properties:
         type: {"type": "string", "description": "Below /run, /var/lib, /var/cache, /var/log or /etc", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime"}
-        path: {"type": "string", "description": "Relative", "example": "redis"}
+        path: {"type": "string", "description": "A relative path", "example": "redis"}
         mode: {"type": "string", "x-default": "0755"}
-        preserve: {"type": "boolean", "description": "Keep a runtime directory after the end", "x-default": false}
+        preserve: {"type": "boolean", "description": "Keep a runtime directory after the child exits", "x-default": false}
     ProcessSpec:
       type: object
       description: "Attributes of the child’s processes"
@@ -3408,14 +3408,14 @@ components:
       properties:
         expand_variables: {"type": "boolean", "description": "Replace $X and ${X} in commands on the node, as systemd does", "x-default": false}
         forking: {"type": "boolean", "description": "The command exits and leaves a daemon", "x-default": false}
-        pid_file: {"type": "string", "description": "Names that daemon", "nullable": true}
+        pid_file: {"type": "string", "description": "The file that contains the daemon’s PID", "nullable": true}
         accept_main_pid: {"type": "boolean", "description": "MAINPID= on NOTIFY_SOCKET names a new main process", "x-default": false}
         privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "x-default": "user"}
         supplementary_groups: {"type": "array", "description": "Names or numbers", "maxItems": 32, "items": {"type": "string"}}
         ambient_capabilities: {"type": "array", "description": "Such as CAP_NET_BIND_SERVICE", "maxItems": 32, "items": {"type": "string"}}
         nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "x-default": 0}
         oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0}
-        rlimits: {"type": "object", "description": "A resource of prlimit(1) → LIMIT or SOFT:HARD, lowered to what the node allows", "additionalProperties": {"type": "string"}, "example": {"core": "0:infinity"}}
+        rlimits: {"type": "object", "description": "Map from a resource of prlimit(1) to LIMIT or SOFT:HARD. Values are lowered to what the node allows", "additionalProperties": {"type": "string"}, "example": {"core": "0:infinity"}}
     Sandbox:
       type: object
       description: "Confinement of the child’s processes"
@@ -3427,20 +3427,20 @@ components:
         writable: {"type": "array", "description": "Exceptions to read_only", "maxItems": 32, "items": {"type": "string"}}
     Hooks:
       type: object
-      description: "Each list runs in order, up to the first failure"
+      description: "Each list runs in order, and stops at the first failure"
       additionalProperties: false
       properties:
-        before_start: {"type": "array", "description": "A failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        after_start: {"type": "array", "description": "Once ready has passed; a failure fails the start", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        stop: {"type": "array", "description": "Before stop_signal, within shutdown_ms", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        after_stop: {"type": "array", "description": "When all other processes are gone", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        before_start: {"type": "array", "description": "If one of these hooks fails, the start fails", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        after_start: {"type": "array", "description": "Run once the child is ready. If one of these hooks fails, the start fails", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        stop: {"type": "array", "description": "Run before stop_signal is sent, within shutdown_ms", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
+        after_stop: {"type": "array", "description": "Run after all other processes of the child have exited", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
     ReloadSpec:
       type: object
       description: "How the child is reloaded"
       additionalProperties: false
       properties:
         commands: {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        signal: {"type": "string", "description": "Then sent to the main process", "nullable": true}
+        signal: {"type": "string", "description": "Sent to the main process after the commands", "nullable": true}
         config_version: {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}
     Schedule:
       type: object
@@ -3448,8 +3448,8 @@ components:
       description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms"
       properties:
         cron: {"type": "string", "nullable": true, "description": "Five fields such as `30 2 * * *`, or a name such as @daily"}
-        every_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "It is due at each multiple of this since 1970", "minimum": 1000, "maximum": 31622400000}
-        time_zone: {"type": "string", "description": "Of cron", "x-default": "UTC"}
+        every_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The job is due at each multiple of this interval since 1970", "minimum": 1000, "maximum": 31622400000}
+        time_zone: {"type": "string", "description": "The time zone in which cron is evaluated", "x-default": "UTC"}
         overlap: {"type": "string", "description": "What happens at a due time while the previous run has not ended", "enum": ["skip", "queue", "replace"], "x-default": "skip"}
         missed: {"type": "string", "description": "What happens to due times that have passed without a leader", "enum": ["run_once", "skip"], "x-default": "run_once"}
         missed_deadline_ms: {"type": "integer", "format": "int64", "description": "How late a run may be started", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000}
@@ -3495,7 +3495,7 @@ components:
     Placement:
       type: object
       properties:
-        same_node_as: {"type": "string", "nullable": true, "description": "The name of a child. This one runs only on that child’s node, follows it when it moves, and is pending while it has no node. A service and a cycle are refused. It needs the right `operate` for that name"}
+        same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on that child’s node, follows it when it moves, and is pending while it has no node. The name of a service is rejected, and so is a cycle. Requires the right `operate` for that name"}
         require: {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}
         prefer: {"type": "array", "items": {"type": "string"}}
         apart_from: {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}
@@ -3617,10 +3617,10 @@ components:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         generation: {"type": "integer", "format": "int64"}
         revision: {"type": "integer", "format": "int64", "description": "For a replica: the revision of its service that it has", "nullable": true}
-        running_generation: {"type": "integer", "format": "int64", "nullable": true, "description": "An older generation that runs on until its node has the new artifacts, or until the job has finished"}
+        running_generation: {"type": "integer", "format": "int64", "nullable": true, "description": "An older generation that keeps running until its node has the new artifacts, or until the job has finished"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         state: {"$ref": "#/components/schemas/ChildState"}
-        reason: {"type": "string", "description": "Why it is not running"}
+        reason: {"type": "string", "description": "Why the child is not running"}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "description": "Increases with each placement", "nullable": true}
         incarnation: {"type": "integer", "format": "int64", "description": "Counts the starts within one epoch", "nullable": true}
@@ -3641,16 +3641,16 @@ components:
         failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null]}
         unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
         no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
-        move_waits: {"type": "boolean", "description": "The replica is to move once the availability budget of its service allows it; or a drain waits for the job"}
+        move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish"}
         run: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest run that was not skipped or missed"}
         failed_run: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest failed run of a job, until a later one succeeds or it is dismissed"}
         succeeded_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When a run last succeeded"}
-        binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "required": ["node", "waits", "rebind"], "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "It should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
+        binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "required": ["node", "waits", "rebind"], "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
         schedule: {"type": "object", "nullable": true, "description": "The progress of its schedule; null if it has none", "required": ["next_due_at", "last_due_at", "paused", "error", "started", "skipped", "missed"], "properties": {"next_due_at": {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it"}, "last_due_at": {"type": "string", "format": "date-time", "nullable": true}, "paused": {"type": "boolean"}, "error": {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times"}, "started": {"type": "integer", "format": "int64", "description": "Due times that have started a run"}, "skipped": {"type": "integer", "format": "int64"}, "missed": {"type": "integer", "format": "int64"}}}
-        move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is not heard"}
+        move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is silent"}
         tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
         groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
-        handoff: {"type": "string", "description": "Progress of a hand-off: the process has been asked for its state, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
+        handoff: {"type": "string", "description": "Progress of a hand-off: the process’s state has been requested, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
         handoff_reason: {"type": "string", "description": "Why the child stayed despite a move, or did not get its state", "nullable": true}
         reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "required": ["index", "state", "reason"], "properties": {"index": {"type": "integer", "format": "int64"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
     Name:
@@ -3677,15 +3677,15 @@ components:
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`"}
-        count: {"type": "integer", "format": "int64", "description": "The number of replicas that it should have; with `per_node`, the nodes that match at present"}
+        count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match"}
         per_node: {"type": "boolean"}
         update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/StoredUpdatePolicy"}], "nullable": true, "description": "null if its manifest has none"}
         start_first: {"type": "boolean"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed"}
-        ready: {"type": "integer", "format": "int64", "description": "How many of those are ready"}
+        ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready"}
         outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision"}
-        surplus: {"type": "integer", "format": "int64", "description": "Replicas that `count` has no place for"}
+        surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`"}
         mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that"}
         deployment: {"type": "string", "description": "The running or paused deployment that changes it", "nullable": true}
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it"}
@@ -3707,9 +3707,9 @@ components:
         subject: {"type": "string", "description": "Its name or id; empty for the cluster"}
         detail: {"type": "string"}
         advice: {"type": "string"}
-        children: {"type": "array", "maxItems": 100, "description": "The first of the children that are down because of a silent or lost node", "items": {"type": "string"}}
+        children: {"type": "array", "maxItems": 100, "description": "The first children that are down because of a silent or lost node", "items": {"type": "string"}}
         child_count: {"type": "integer", "format": "int64", "description": "How many such children there are"}
-        alarm: {"type": "boolean", "description": "It is one of the alarms of GET /v1/cluster"}
+        alarm: {"type": "boolean", "description": "The problem is one of the alarms of GET /v1/cluster"}
     ClusterProblems:
       type: object
       required: ["items", "omitted", "counts"]
@@ -3727,7 +3727,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        secrets: {"type": "object", "description": "Variables whose values no answer shows (docs/guides/secrets.md). A string sets one and null removes it. One that is left out is kept, as is one given as the object that a GET shows", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
+        secrets: {"type": "object", "description": "Environment variables whose values never appear in a response (docs/guides/secrets.md). A string sets a secret, and null removes it. A secret is kept if it is omitted, or if it is given as the object that a GET returns", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
         by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
     Pace:
       type: object
@@ -3778,9 +3778,9 @@ components:
       properties:
         rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes"}
         format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
-        lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes’ lease. This and the next two take effect on a node with its next renewal; see `lease_settled`"}
+        lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes’ lease. lease_ms, max_outage_ms and maintenance_ms take effect on a node with its next renewal; see `lease_settled`"}
         max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off"}
-        maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Begins a maintenance window of this length now, in place of any other; 0 ends it"}
+        maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window"}
         confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token"}
     Placing:
       type: object
@@ -3811,9 +3811,9 @@ components:
         url: {"type": "string", "nullable": true, "description": "http or https, without a password"}
         blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
-        text: {"type": "string", "nullable": true, "description": "The content of the file, at most 65536 bytes; needs to"}
+        text: {"type": "string", "nullable": true, "description": "The content of the file, at most 65536 bytes; requires `to`"}
         unpack: {"type": "boolean", "x-default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
-        to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the folder to unpack into"}
+        to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the directory to unpack into"}
     BlobRecord:
       type: object
       required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used"]
@@ -3823,7 +3823,7 @@ components:
         pushed_at: {"type": "string", "format": "date-time"}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
-        used: {"type": "boolean", "description": "A generation names it that runs or may be returned to"}
+        used: {"type": "boolean", "description": "The blob is used by a generation that is running, or that a rollback may return to"}
     BlobList:
       type: object
       required: ["items", "next_cursor"]
@@ -3895,7 +3895,7 @@ components:
         reason: {"type": "string"}
         eligible: {"type": "boolean", "description": "The node can receive children"}
         penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes"}
-        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. Either several children failed only on this node and run elsewhere, which lasts until the penalty decays or someone sets `eligible`. Or it was lost repeatedly: then it stays `eligible` for children that fit nowhere else, until its period ends or someone sets `eligible`"}
+        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. There are two causes. If several children failed only on this node and run elsewhere, the node is set aside until the penalty decays or someone sets `eligible`. If the node was lost repeatedly, it is set aside until its period ends or someone sets `eligible`; meanwhile it stays `eligible` for children that fit nowhere else"}
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node’s drain, if it has one"}
         lease_remaining_ms: {"type": "integer", "format": "int64", "description": "Only the leader tracks leases", "nullable": true}
         children: {"type": "integer", "format": "int64"}
@@ -3913,7 +3913,7 @@ components:
       required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "rebalance", "rebalancing", "next_server_id", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
-        era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older copy. An `index`, `min_index` or `after` issued between the copy and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
+        era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
         settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired"}
         leader: {"type": "object", "nullable": true, "required": ["id", "http", "raft"], "properties": {"id": {"type": "integer", "format": "int64"}, "http": {"type": "string"}, "raft": {"type": "string"}}}
         term: {"type": "integer", "format": "int64"}
@@ -3928,25 +3928,25 @@ components:
         known_format: {"type": "integer", "format": "int64", "description": "The newest format that all servers support; `brood cluster upgrade` enables it"}
         version: {"type": "string", "description": "The responding server’s release of brood"}
         libraft: {"type": "string", "description": "The responding server’s release of libraft"}
-        servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "It is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent’s new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server’s), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about it"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that it is about"}, "node": {"type": "string", "nullable": true, "description": "The node that it is about"}}}}
+        servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "The supervisor is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
+        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent’s new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server’s), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about the alarm"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns"}, "node": {"type": "string", "nullable": true, "description": "The node that the alarm concerns"}}}}
         warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "Always null, like `server` and `node`"}, "server": {"type": "integer", "format": "int64", "nullable": true}, "node": {"type": "string", "nullable": true}}}}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off"}
         maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "required": ["duration_ms", "ends_at"], "properties": {"duration_ms": {"type": "integer", "format": "int64"}, "ends_at": {"type": "string", "format": "date-time"}}}
         witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}
-        lease_pending: {"type": "array", "maxItems": 20, "description": "The first nodes that may hold a lease and have not applied the current settings. Only the leader knows; empty from another server", "items": {"type": "string"}}
-        lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is under way or awaited. null from a server that does not lead. A blocking query does not wait for this field, `lease_pending` or `tolerance`: poll"}
+        lease_pending: {"type": "array", "maxItems": 20, "description": "The first nodes that may hold a lease and have not applied the current settings. Empty unless the responding server is the leader", "items": {"type": "string"}}
+        lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is in progress or pending. null unless the responding server is the leader. A blocking query does not wait for this field, `lease_pending` or `tolerance`; poll for them instead"}
         tolerance:
           type: object
           nullable: true
-          description: "What the cluster can survive in its present condition; null from a server that does not lead"
+          description: "What the cluster can survive in its current condition; null unless the responding server is the leader"
           required: ["server_failures", "survives_outage", "shares_machines", "nodes_at_risk", "at_risk", "detail"]
           properties:
             server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum"}
             survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses"}
-            shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that ends the quorum can also stop the children of the remaining nodes"}
+            shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that breaks the quorum can also stop the children of the remaining nodes"}
             nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage"}
-            at_risk: {"type": "array", "maxItems": 20, "description": "The first of them", "items": {"type": "object", "required": ["name", "cause", "witnesses"], "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "Those that are down, or that it cannot reach", "items": {"type": "string"}}}}}
+            at_risk: {"type": "array", "maxItems": 20, "description": "The first of those nodes", "items": {"type": "object", "required": ["name", "cause", "witnesses"], "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "The witnesses that are down, or that the node cannot reach", "items": {"type": "string"}}}}}
             detail: {"type": "string", "description": "A human-readable summary"}
     Self:
       type: object
@@ -3957,13 +3957,13 @@ components:
         http: {"type": "string"}
         phase: {"type": "string", "enum": ["prepared", "initialised"]}
         members: {"type": "array", "items": {"type": "object"}}
-        token: {"type": "string", "nullable": true, "description": "Identifies the data directory; set once the server has asked to join a running cluster"}
+        token: {"type": "string", "nullable": true, "description": "Identifies the data directory; set once the server has requested to join a running cluster"}
         tls: {"type": "boolean", "description": "The server uses TLS with its peers. All servers of a cluster do, or none"}
         peer_secret: {"type": "boolean", "description": "The server has a `--peer-secret-file`. All servers of a cluster do, or none"}
         cluster: {"type": "string", "description": "The cluster’s name among peers, on a server that joined later", "nullable": true}
         cluster_id: {"type": "string", "description": "As last seen", "nullable": true}
         known: {"type": "array", "description": "The HTTP addresses of all servers, as last seen", "items": {"type": "string"}}
-        former_ids: {"type": "array", "description": "Its ids before its files were lost", "items": {"type": "integer", "format": "int64"}}
+        former_ids: {"type": "array", "description": "The ids that the server had before its files were lost", "items": {"type": "integer", "format": "int64"}}
     Server:
       type: object
       required: ["id", "raft", "http", "role", "reachable"]
@@ -3978,9 +3978,9 @@ components:
       required: ["right", "scope"]
       additionalProperties: false
       properties:
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup"], "description": "Each of the first four includes those before it. `metrics` is part of `read`, and `backup` of `admin`; these two include no other, and need the scope `all`"}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`"}
         scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
-        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For deploy, and admin for less than all: the values of `user` that its specs may have. `root` allows any spec"}
+        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec"}
     StoredRule:
       required: ["right", "scope", "users"]
       allOf: [{"$ref": "#/components/schemas/Rule"}]
@@ -3995,7 +3995,7 @@ components:
         expires_at: {"type": "string", "format": "date-time", "nullable": true}
         created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again"}
         created_by: {"type": "string", "nullable": true}
-        revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Of a node: certificates that were valid before this time are refused"}
+        revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "For a node: certificates that were valid before this time are refused"}
         secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`"}
         enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens"}
     TokenList:
@@ -4012,8 +4012,8 @@ components:
         name: {"type": "string", "description": "Shown in events. For a join token, the node’s name"}
         kind: {"type": "string", "enum": ["user", "join"], "x-default": "user"}
         rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token"}
-        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: it never expires. For a join token one hour, and at most 24. It is shortened to the caller’s own expiry"}
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "Of a random secret of 32 to 256 characters that the client has made. Default: the server makes one"}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is one hour and the maximum 24 hours. It is shortened to the caller’s own expiry"}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 256 characters that the client has generated. Default: the server generates the secret"}
     TokenHash:
       type: object
       additionalProperties: false
@@ -4033,7 +4033,7 @@ components:
         path: {"type": "string"}
         right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "public", "known", "agent", "join", "server", "bootstrap"]}
         scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
-        servers: {"type": "boolean", "description": "Any server may ask too"}
+        servers: {"type": "boolean", "description": "Any server may also call this route"}
     ServerRelease:
       type: object
       required: ["version"]
@@ -4047,16 +4047,16 @@ components:
       required: ["key", "complete", "uses"]
       properties:
         key: {"type": "string", "nullable": true, "description": "The id of the key that seals; null if the servers have no key"}
-        complete: {"type": "boolean", "description": "No stored secret is plain or needs another key"}
+        complete: {"type": "boolean", "description": "No stored secret is unencrypted or needs another key"}
         uses: {"type": "array", "items": {"$ref": "#/components/schemas/SecretsKeyUse"}}
     SecretsKeyUse:
       type: object
       required: ["key", "secrets", "names", "name_count"]
       properties:
-        key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are plain"}
+        key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are unencrypted"}
         secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value"}
         names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any generation or deployment"}
-        name_count: {"type": "integer", "format": "int64", "description": "How many there are in all"}
+        name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children"}
     ServerRequest:
       type: object
       required: ["id", "raft", "http"]
@@ -4079,7 +4079,7 @@ components:
         previous_state: {"type": "string", "nullable": true}
         node: {"type": "string", "nullable": true}
         previous_node: {"type": "string", "nullable": true}
-        by: {"type": "string", "nullable": true, "description": "Who asked: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader"}
+        by: {"type": "string", "nullable": true, "description": "Who sent the request: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader"}
         from: {"type": "string", "nullable": true, "description": "The caller’s IP address"}
         request_id: {"type": "string", "nullable": true, "description": "The request’s X-Request-Id"}
         previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event"}
@@ -4133,7 +4133,7 @@ components:
         prune: {"type": "boolean", "x-default": false}
         adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner", "x-default": false}
         owner: {"type": "string", "description": "Set in each child. `prune` then covers this owner’s children in all supervisors", "example": "git:shop"}
-        keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there. `*` is all but its own", "items": {"type": "string"}}
+        keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there. `*` means all supervisors except this manifest’s", "items": {"type": "string"}}
         allow_empty: {"type": "boolean", "description": "Allows `prune` with no children", "x-default": false}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
         message: {"type": "string", "maxLength": 1024}
@@ -4146,15 +4146,15 @@ components:
         - type: object
           properties:
             count: {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}
-            after: {"type": "object", "description": "Entries of this manifest that come first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}
+            after: {"type": "object", "description": "Entries of this manifest that are deployed first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}
             start_first: {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}
     Plan:
       type: object
       required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
       properties:
-        deployment: {"type": "string", "description": "null in a dry run. The same manifest again gets the same id", "nullable": true, "example": "d-17"}
+        deployment: {"type": "string", "description": "null in a dry run. Applying the same manifest again returns the same id", "nullable": true, "example": "d-17"}
         changed: {"type": "boolean", "description": "Whether there is something to do"}
-        plan_id: {"type": "string", "description": "For if_plan"}
+        plan_id: {"type": "string", "description": "Pass this as `if_plan`"}
         result: {"$ref": "#/components/schemas/Deployment"}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "description": "Without `prune`: the services and children that remain although the manifest omits them", "items": {"type": "string"}}
@@ -4176,17 +4176,17 @@ components:
         previous_count: {"type": "integer", "format": "int64", "description": "For a service: the replicas that exist now", "nullable": true}
         moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there"}
         reason: {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}
-        warnings: {"type": "array", "description": "Sentences about what the spec asks for and the cluster does not have: a label, a node, that much memory, or the child of same_node_as", "items": {"type": "string"}}
+        warnings: {"type": "array", "description": "Warnings about what the spec requires and the cluster lacks: a label, a node, enough memory, or the child of same_node_as", "items": {"type": "string"}}
     UpdatePolicy:
       type: object
       additionalProperties: false
       properties:
         max_parallel: {"type": "integer", "format": "int64", "description": "Children replaced at a time; 0: all", "x-default": 1, "minimum": 0, "maximum": 1000}
         stable_ms: {"type": "integer", "format": "int64", "description": "How long a new process must stay ready", "x-default": 5000, "minimum": 0, "maximum": 86400000}
-        deadline_ms: {"type": "integer", "format": "int64", "description": "The longest time in which no child passes", "x-default": 300000, "minimum": 1, "maximum": 86400000}
+        deadline_ms: {"type": "integer", "format": "int64", "description": "The maximum time that the deployment may go without any child passing", "x-default": 300000, "minimum": 1, "maximum": 86400000}
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback"}
-        max_failures: {"type": "integer", "format": "int64", "description": "Crashes and failed checks with which a child has failed", "x-default": 1, "minimum": 1, "maximum": 1000}
-        start_first: {"type": "boolean", "description": "For the children that do not say it themselves", "x-default": false}
+        max_failures: {"type": "integer", "format": "int64", "description": "The number of crashes and failed checks after which a child counts as failed", "x-default": 1, "minimum": 1, "maximum": 1000}
+        start_first: {"type": "boolean", "description": "The default for children that do not set it themselves", "x-default": false}
         canary: {"type": "integer", "format": "int64", "description": "Replicas of each service that get a new revision before the deployment pauses and awaits promotion", "x-default": 0, "minimum": 0, "maximum": 1000}
     StoredUpdatePolicy:
       required: ["max_parallel", "stable_ms", "deadline_ms", "on_failure", "max_failures", "start_first", "canary"]
@@ -4197,10 +4197,10 @@ components:
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
-        reason: {"type": "string", "description": "Why it waits, is paused or has ended so"}
-        kind: {"type": "string", "description": "What caused it", "enum": ["apply", "rollback", "scale", "restart", "secrets"]}
-        release: {"type": "boolean", "description": "It changes, adds or removes the spec of something other than a job, or its supervisor’s settings"}
-        awaits_promotion: {"type": "boolean", "description": "It is paused because its canaries have passed"}
+        reason: {"type": "string", "description": "Why the deployment is waiting, is paused, or ended in this state"}
+        kind: {"type": "string", "description": "What caused the deployment", "enum": ["apply", "rollback", "scale", "restart", "secrets"]}
+        release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor’s settings"}
+        awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed"}
         promoted: {"type": "boolean"}
         rolling_back: {"type": "boolean"}
         done: {"type": "integer", "format": "int64"}
@@ -4209,8 +4209,8 @@ components:
         owner: {"type": "string", "nullable": true}
         message: {"type": "string", "nullable": true}
         git_sha: {"type": "string", "nullable": true}
-        by: {"type": "string", "description": "As the manifest says", "nullable": true}
-        caller: {"type": "string", "description": "As the server knows", "nullable": true}
+        by: {"type": "string", "description": "Who deployed, according to the manifest", "nullable": true}
+        caller: {"type": "string", "description": "Who deployed, as authenticated by the server", "nullable": true}
         superseded_by: {"type": "string", "description": "With `aborted`: a deployment, or `request` for a write to one of its children", "nullable": true}
         supersedes: {"type": "string", "nullable": true}
         rollback_of: {"type": "string", "nullable": true}
@@ -4219,8 +4219,8 @@ components:
         ended_at: {"type": "string", "nullable": true, "format": "date-time"}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
-        failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "required": ["name", "reason", "node", "epoch", "unplaced"], "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits it"}, "log_tail": {"type": "string", "description": "Its last 20 lines, up to 4 KiB; empty if its node does not answer"}}}}
-        children: {"type": "array", "description": "Those that it changes or watches", "items": {"type": "object", "required": ["name", "service", "surge", "action", "state", "reason", "generation", "unplaced"], "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "surge": {"type": "string", "nullable": true, "description": "The surge replica, while `state` and `reason` describe that one"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot be placed at present"}}}}
+        failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "required": ["name", "reason", "node", "epoch", "unplaced"], "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits the child"}, "log_tail": {"type": "string", "description": "The child’s last 20 lines of output, up to 4 KiB; empty if its node does not respond"}}}}
+        children: {"type": "array", "description": "The children that the deployment changes or watches", "items": {"type": "object", "required": ["name", "service", "surge", "action", "state", "reason", "generation", "unplaced"], "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "surge": {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed"}}}}
     DeploymentList:
       type: object
       required: ["items", "next_cursor"]
@@ -4234,7 +4234,7 @@ components:
       properties:
         generation: {"type": "integer", "format": "int64"}
         ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it"}
-        returns_to: {"type": "integer", "format": "int64", "description": "It was made by a rollback to this earlier one", "nullable": true}
+        returns_to: {"type": "integer", "format": "int64", "description": "The earlier generation that a rollback created this generation from", "nullable": true}
         at: {"type": "string", "nullable": true, "format": "date-time"}
         deployment: {"type": "string", "nullable": true}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
@@ -4242,35 +4242,35 @@ components:
       type: object
       required: ["number", "state", "reason", "create_index", "attempts", "due_at", "due_count", "last_due_at", "generation", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
       properties:
-        number: {"type": "integer", "format": "int64", "description": "From 1, for each child"}
+        number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child"}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
         reason: {"type": "string"}
-        due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "null if a request has begun it"}
-        due_count: {"type": "integer", "format": "int64", "nullable": true, "description": "Of a skipped or missed run: the number of due times that it stands for"}
-        last_due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "The last of those"}
+        due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "null if the run was started by a request"}
+        due_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a skipped or missed run: the number of due times that it stands for"}
+        last_due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "The last of those due times"}
         create_index: {"type": "integer", "format": "int64"}
-        attempts: {"type": "integer", "format": "int64", "description": "How often it was assigned to a node"}
-        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "Of the last attempt, like node, epoch and exit"}
+        attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node"}
+        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "The generation of the last attempt. node, epoch and exit also refer to the last attempt"}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child’s logs"}
         exit: {"type": "object", "nullable": true, "required": ["code", "signal", "oom", "at"], "properties": {"code": {"type": "integer", "format": "int64", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
         failure: {"type": "string", "nullable": true, "description": "The failure class, as that of a child"}
-        started_at: {"type": "string", "nullable": true, "format": "date-time", "description": "Of its first process"}
+        started_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the run’s first process started"}
         ended_at: {"type": "string", "nullable": true, "format": "date-time"}
     UsagePoint:
       type: object
       required: ["at", "cpu_millis", "memory_bytes"]
       properties:
         at: {"type": "string", "format": "date-time"}
-        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "The average since the point before"}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "The average since the previous point"}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
     NodeUsage:
       type: object
-      description: "Of the whole machine"
+      description: "The usage of the whole machine"
       required: ["name", "error", "at", "cpu_millis", "cpu_capacity_millis", "memory_bytes", "memory_capacity_bytes", "history"]
       properties:
         name: {"type": "string"}
-        error: {"type": "string", "nullable": true, "description": "Why there is no response from its agent. Its children are then missing"}
+        error: {"type": "string", "nullable": true, "description": "Why the node’s agent did not respond. The node’s children are then missing from the response"}
         at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the values were sampled"}
         cpu_millis: {"type": "integer", "format": "int64", "nullable": true}
         cpu_capacity_millis: {"type": "integer", "format": "int64", "nullable": true}
@@ -4283,15 +4283,15 @@ components:
       properties:
         name: {"type": "string"}
         node: {"type": "string"}
-        source: {"type": "string", "nullable": true, "enum": ["cgroup", "proc", null], "description": "Where its CPU time and processes are read"}
+        source: {"type": "string", "nullable": true, "enum": ["cgroup", "proc", null], "description": "Where the child’s CPU time and processes are read from"}
         at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the values were sampled"}
         cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "Between the last two samples; 1000 is one processor"}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Without the file cache"}
         processes: {"type": "integer", "format": "int64", "nullable": true}
-        cpu_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Since its last start, like the next three"}
-        read_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "From storage"}
+        cpu_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "CPU time since the child’s last start. The next three fields cover the same period"}
+        read_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Bytes read from storage"}
         written_bytes: {"type": "integer", "format": "int64", "nullable": true}
-        throttled_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "How long its CPU limit has held it back"}
+        throttled_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "How long the child was throttled by its CPU limit"}
         cpu_limit_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.cpu_millis` of its spec"}
         memory_limit_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.memory_bytes` of its spec"}
         history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`"}
@@ -4323,25 +4323,25 @@ components:
       additionalProperties: false
       properties:
         node: {"type": "string", "description": "The target node. Default: any other node"}
-        rebind: {"type": "boolean", "description": "A child that is bound to its data leaves it, and is bound to whatever the target has. The target may be its own node. Needs the right `deploy`"}
+        rebind: {"type": "boolean", "description": "Allows moving a child that is bound to its data. The data stays behind, and the child is bound to whatever data the target node has. The target may be the child’s current node. Requires the right `deploy`"}
     SignalRequest:
       type: object
       required: ["signal"]
       additionalProperties: false
       properties:
-        signal: {"type": "string", "description": "SIGHUP"}
+        signal: {"type": "string", "description": "A signal name, such as SIGHUP"}
     DrainRequest:
       type: object
       additionalProperties: false
       properties:
-        deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain stays in force"}
+        deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain still applies"}
         force: {"type": "boolean", "description": "Stop all replicas at once, regardless of availability budgets"}
     NodePatch:
       type: object
       additionalProperties: false
       properties:
-        labels: {"type": "object", "description": "Map of strings. Replaces the agent’s labels; without tokens only until the agent is started with different ones", "additionalProperties": {"type": "string"}}
-        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent’s weight; without tokens only until the agent registers again"}
+        labels: {"type": "object", "description": "Map of strings. Replaces the agent’s labels. On a cluster without tokens, this lasts only until the agent is started with different ones", "additionalProperties": {"type": "string"}}
+        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent’s weight. On a cluster without tokens, this lasts only until the agent registers again"}
         eligible: {"type": "boolean"}
     FenceCheck:
       type: object
@@ -4373,7 +4373,7 @@ components:
         machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
         instance: {"type": "string", "description": "A random id for this start of the agent"}
         former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
-        spec_level: {"type": "integer", "format": "int64", "minimum": 0, "x-default": 0, "description": "Which fields of a spec the agent carries out. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
+        spec_level: {"type": "integer", "format": "int64", "minimum": 0, "x-default": 0, "description": "Which fields of a spec the agent supports. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
         uptime_ms: {"type": "integer", "format": "int64", "description": "Time since the machine booted"}
         shutting_down: {"type": "boolean", "description": "As in a report"}
         http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
@@ -4397,7 +4397,7 @@ components:
         servers: {"type": "array", "items": {"type": "string"}}
         adopt: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
         kill: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
-        conflict: {"type": "array", "description": "Like kill, but ask them for their states first", "items": {"$ref": "#/components/schemas/LiveChild"}}
+        conflict: {"type": "array", "description": "Like kill, but the agent first requests the children’s state", "items": {"$ref": "#/components/schemas/LiveChild"}}
         cluster_id: {"type": "string", "description": "The agent stores it, and sends it as `X-Brood-Cluster` from then on"}
     LeaseRequest:
       type: object
@@ -4411,7 +4411,7 @@ components:
         reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived"}
         credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader raises the alarm `agent_credentials_refused`"}
         terms_version: {"type": "integer", "format": "int64", "description": "The version of the lease terms that the agent has"}
-        terms_applied: {"type": "boolean", "description": "Its warden has them too, so that no earlier version is in effect on the node"}
+        terms_applied: {"type": "boolean", "description": "The agent’s warden also has these terms, so that no earlier version is in effect on the node"}
         witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "format": "int64", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "format": "int64", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "format": "int64", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started"}}}
         unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`"}
     Witness:
@@ -4421,11 +4421,11 @@ components:
         name: {"type": "string"}
         address: {"type": "string", "description": "Its UDP socket, a numeric host:port"}
         key: {"type": "string", "description": "Its Ed25519 public key, in base64"}
-        confirmed_dead: {"type": "boolean", "nullable": true, "description": "By an operator, while a recovered cluster settles"}
+        confirmed_dead: {"type": "boolean", "nullable": true, "description": "An operator confirmed the node dead while a recovered cluster was settling"}
     LeaseTerms:
       type: object
       nullable: true
-      description: "The conditions under which nodes hold leases. A grant has them unless the agent has this version"
+      description: "The conditions under which nodes hold leases. A grant includes them unless the agent already has this version"
       properties:
         version: {"type": "integer", "format": "int64", "nullable": true}
         lease_ms: {"type": "integer", "format": "int64"}
@@ -4433,9 +4433,9 @@ components:
         renew_ms: {"type": "integer", "format": "int64", "description": "The time between two renewals"}
         max_outage_ms: {"type": "integer", "format": "int64"}
         maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none"}
-        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "Its end, in milliseconds since 1970"}
+        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, in milliseconds since 1970"}
         witnesses: {"type": "object", "nullable": true, "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
-        next_witnesses: {"type": "object", "nullable": true, "description": "During a change; a node then needs both sets to vouch", "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
+        next_witnesses: {"type": "object", "nullable": true, "description": "Set while the witnesses change; a node then needs both sets to vouch", "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
         longest: {"type": "object", "description": "The longest durations of all versions that a node may still hold", "properties": {"lease_ms": {"type": "integer", "format": "int64"}, "maintenance_ms": {"type": "integer", "format": "int64"}, "max_outage_ms": {"type": "integer", "format": "int64"}}}
         request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it"}
     LeaseGrant:
@@ -4447,7 +4447,7 @@ components:
         term: {"type": "integer", "format": "int64", "description": "The leader’s Raft term"}
         stamp_ms: {"type": "integer", "format": "int64", "description": "The leader’s clock at the grant"}
         assignments_index: {"type": "integer", "format": "int64"}
-        leader: {"type": "string", "description": "The one of the servers that has granted it"}
+        leader: {"type": "string", "description": "The server that granted the lease"}
         servers: {"type": "array", "items": {"type": "string"}}
     Assignments:
       type: object
@@ -4470,16 +4470,16 @@ components:
         signal: {"type": "string", "nullable": true}
         signal_index: {"type": "integer", "format": "int64", "nullable": true}
         incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "The newest known incarnation of this epoch"}
-        reload_index: {"type": "integer", "format": "int64", "description": "When a reload was last asked for", "nullable": true}
-        ordered: {"type": "boolean", "description": "The servers restart it, with its siblings", "nullable": true}
-        streak: {"type": "integer", "format": "int64", "description": "Crashes in a row before this epoch", "nullable": true}
-        fetch: {"type": "array", "description": "Of the next generation", "items": {"$ref": "#/components/schemas/Artifact"}}
+        reload_index: {"type": "integer", "format": "int64", "description": "When a reload was last requested", "nullable": true}
+        ordered: {"type": "boolean", "description": "The servers restart the child together with its siblings", "nullable": true}
+        streak: {"type": "integer", "format": "int64", "description": "Consecutive crashes before this epoch", "nullable": true}
+        fetch: {"type": "array", "description": "The artifacts of the next generation", "items": {"$ref": "#/components/schemas/Artifact"}}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
-        keep: {"type": "array", "description": "Artifact folders that the child may return to", "items": {"type": "string"}}
+        keep: {"type": "array", "description": "Artifact directories that the child may return to", "items": {"type": "string"}}
         marks: {"type": "array", "description": "How to recognise its state directories on this node", "items": {"type": "object", "properties": {"path_hash": {"type": "integer", "format": "int64"}, "mark": {"type": "string"}, "filled": {"type": "boolean"}}}}
-        handoff: {"type": "integer", "format": "int64", "description": "A new number: ask the process for its state", "nullable": true}
+        handoff: {"type": "integer", "format": "int64", "description": "When this number changes, the agent requests the process’s state", "nullable": true}
         handoff_within_ms: {"type": "integer", "format": "int64", "nullable": true}
-        handoff_state: {"type": "object", "description": "For the process, once it is ready", "properties": {"index": {"type": "integer", "format": "int64"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
+        handoff_state: {"type": "object", "description": "The state to pass to the process once it is ready", "properties": {"index": {"type": "integer", "format": "int64"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
     AgentReport:
       type: object
       required: ["session"]
@@ -4488,7 +4488,7 @@ components:
         session: {"type": "integer", "format": "int64"}
         children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
         shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`"}
-        leaving: {"type": "boolean", "description": "All children have ended. The node becomes `left`"}
+        leaving: {"type": "boolean", "description": "All children have exited. The node becomes `left`"}
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
     ChildStatus:
       type: object
