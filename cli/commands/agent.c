@@ -51,29 +51,30 @@ static const struct cli_option agent_options[] = {
     {"advertise", 0, OPTION_TEXT(&options.advertise, "HOST"),
      "Address at which clients reach the children (default: the host of --http)"},
     {"tls-ca", 0, OPTION_TEXT(&options.tls_ca, "FILE"),
-     "CA certificate of the cluster; turns TLS on"},
+     "CA certificate of the cluster; enables TLS"},
     {"tls-cert", 0, OPTION_TEXT(&options.tls_cert, "FILE"),
      "This node's certificate (brood tls cert --agent NAME)"},
     {"tls-key", 0, OPTION_TEXT(&options.tls_key, "FILE"), "Private key for --tls-cert"},
     {"join-token-file", 0, OPTION_TEXT(&options.join_token_file, "FILE"),
      "File with a token from 'brood token join', instead of a certificate; needed once (default: "
      "the token in $BROOD_JOIN_TOKEN)"},
-    {"insecure", 0, OPTION_SWITCH(&options.insecure), "Allow --http beyond loopback without TLS"},
+    {"insecure", 0, OPTION_SWITCH(&options.insecure),
+     "Allow a non-loopback --http address without TLS"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
      "This node's relative share of children, 1 to 1000 (default: 1)"},
     {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
      "Node label for placement, such as zone=a (repeatable)"},
     {"secrets-key-file", 0, OPTION_TEXT(&options.secrets_key_file, "FILE"),
-     "Seal the secrets in DIR with this key; not the servers' key"},
+     "Key that encrypts the secrets in DIR; use a different key from the servers'"},
     {"stop-within", 0, OPTION_DURATION(&options.stop_within_ms),
-     "Upper limit on each child's stop delay and shutdown_ms together when the agent stops "
+     "Maximum time for a child to stop (stop delay plus shutdown_ms) when the agent stops "
      "(default: 10m)"},
     {"artifact-cache-size", 0, OPTION_SIZE(&options.cache_bytes),
      "Above this size, remove the oldest artifacts that no child needs (default: 10GiB)"},
     {"log-journal", 0, OPTION_SWITCH(&options.log_journal),
      "Also send the children's output to the systemd journal"},
     {"log-group", 0, OPTION_TEXT(&options.log_group, "GROUP"),
-     "Let this group, such as a log shipper's, read the children's output in DIR/logs"},
+     "Group that may read the children's output in DIR/logs, such as a log shipper's"},
     {"watchdog", 0, OPTION_TEXT(&options.watchdog, "DEVICE"),
      "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails"},
     {"agent-pid-file", 0, OPTION_TEXT(&options.agent_pid_file, "FILE"),
@@ -97,20 +98,19 @@ static const char *find_connection_fault(void)
     bool tls = options.tls_ca != NULL;
     struct endpoints *endpoints = endpoints_new(options.servers);
     if (endpoints == NULL)
-        return "--servers: write http://HOST:PORT or https://HOST:PORT, several separated by "
-               "commas";
+        return "--servers must be a comma-separated list of http://HOST:PORT or https://HOST:PORT";
     bool https = endpoints_use_tls(endpoints);
     bool has_proxy = endpoints_have_proxy(endpoints);
     endpoints_free(endpoints);
     if (has_proxy)
-        return "--servers: write HOST:PORT without a path; an agent cannot use a reverse proxy";
-    if (https != tls) return "--tls-ca and https:// in --servers go together";
+        return "--servers must be HOST:PORT without a path; an agent cannot use a reverse proxy";
+    if (https != tls) return "--tls-ca and https:// addresses in --servers must be used together";
     if ((options.tls_cert == NULL) != (options.tls_key == NULL))
-        return "--tls-cert and --tls-key go together";
-    if (options.tls_cert != NULL && !tls) return "--tls-ca is needed with --tls-cert";
+        return "--tls-cert and --tls-key must be used together";
+    if (options.tls_cert != NULL && !tls) return "--tls-cert requires --tls-ca";
     if (tls || options.insecure || listens_on_loopback()) return NULL;
-    return "--http can be reached by strangers, who could read the children's output and send them "
-           "messages: give --tls-ca, or --insecure";
+    return "a non-loopback --http address requires --tls-ca or --insecure: without TLS, anyone on "
+           "the network can read the children's output and send them messages";
 }
 
 /* `*watch` stays NULL without TLS. False after an error message. */
@@ -145,7 +145,7 @@ static bool resolve_log_group(void)
     if (!g_ascii_string_to_unsigned(options.log_group, 10, 0, (gid_t)-1 - 1, &number, NULL)) {
         const struct group *group = getgrnam(options.log_group);
         if (group == NULL) {
-            command_fail(EXIT_USAGE, "--log-group: there is no group '%s'", options.log_group);
+            command_fail(EXIT_USAGE, "--log-group: group '%s' not found", options.log_group);
             return false;
         }
         number = group->gr_gid;
@@ -164,7 +164,8 @@ static void warn_of_closed_directories(const char *directory)
     struct stat status;
     if (stat(directory, &status) == 0 &&
         (status.st_mode & (status.st_gid == log_gid ? S_IXGRP : S_IXOTH)) == 0) {
-        g_warning("--log-group: the group '%s' cannot pass through %s; allow it with chmod a+x",
+        g_warning("--log-group: the group '%s' cannot access directory %s; run 'chmod a+x' on that "
+                  "directory",
                   options.log_group, directory);
     }
     g_autofree char *parent = g_path_get_dirname(directory);
@@ -175,7 +176,8 @@ static bool check_options(void)
 {
     if (options.name == NULL) options.name = g_ascii_strdown(g_get_host_name(), -1);
     if (!name_is_valid(options.name)) {
-        command_fail(EXIT_USAGE, "--name: a node's name has a-z, 0-9, '.', '_' and '-', not '%s'",
+        command_fail(EXIT_USAGE,
+                     "--name: invalid node name '%s': only a-z, 0-9, '.', '_' and '-' are allowed",
                      options.name);
         return false;
     }
@@ -193,22 +195,22 @@ static bool check_options(void)
         return false;
     }
     if (options.weight < 1 || options.weight > LIMIT_NODE_WEIGHT) {
-        command_fail(EXIT_USAGE, "--weight: from 1 to %d, not %d", LIMIT_NODE_WEIGHT,
+        command_fail(EXIT_USAGE, "--weight must be between 1 and %d, not %d", LIMIT_NODE_WEIGHT,
                      options.weight);
         return false;
     }
     for (char **label = options.labels; label != NULL && *label != NULL; label++) {
         const char *equals = strchr(*label, '=');
         if (equals == NULL || equals == *label) {
-            command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
+            command_fail(EXIT_USAGE, "--label: invalid label '%s': expected KEY=VALUE", *label);
             return false;
         }
         g_autofree char *key = g_strndup(*label, (size_t)(equals - *label));
         if (!label_is_valid(key)) {
-            command_fail(EXIT_USAGE,
-                         "--label: '%s' is not a label: 1 to 63 letters, digits, '.', '_', '-' "
-                         "and '/' are allowed",
-                         key);
+            command_fail(
+                EXIT_USAGE,
+                "--label: invalid key '%s': must be 1 to 63 letters, digits, '.', '_', '-' or '/'",
+                key);
             return false;
         }
         if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, options.name) != 0) {
@@ -289,9 +291,10 @@ static int offer(const char *node, const char *join_token, const char *secret)
                                                                     : EXIT_FAILED;
         if (known == EXIT_DONE) break;
         if (known == EXIT_DENIED)
-            return command_fail(response.exit_code,
-                                "cannot join: %s; 'brood token join %s' makes a new join token",
-                                response.error, node);
+            return command_fail(
+                response.exit_code,
+                "cannot join: %s; run 'brood token join %s' to create a new join token",
+                response.error, node);
         g_warning("waiting to join: %s", response.error);
         g_usleep(PAUSE_US);
     }
@@ -313,7 +316,7 @@ static int join(const char *node, const char *data_dir, const char *join_token)
     }
     g_autoptr(GError) error = NULL;
     if (rename(offered, kept) != 0)
-        return command_fail(EXIT_FAILED, "rename %s: %s", offered, g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot rename %s: %s", offered, g_strerror(errno));
     return new_file_sync_folder(data_dir, &error) ? EXIT_DONE
                                                   : command_fail(EXIT_FAILED, "%s", error->message);
 }
@@ -354,7 +357,7 @@ static char *libexec_find(const char *name, GError **error)
         g_autofree char *path = g_build_filename(place, name, NULL);
         if (g_file_test(path, G_FILE_TEST_IS_REGULAR)) return g_steal_pointer(&path);
     }
-    error_set(error, ERROR_NOT_FOUND, "%s is neither in %s nor in %s", name, directory,
+    error_set(error, ERROR_NOT_FOUND, "%s was not found in %s or %s", name, directory,
               BROOD_LIBEXECDIR);
     return NULL;
 }
@@ -458,7 +461,8 @@ static int run_agent(const struct invocation *call)
      * and cgroups; every private file is created with a mode of its own. */
     umask(022);
     if (g_mkdir_with_parents(options.data_dir, 0711) != 0)
-        return command_fail(EXIT_FAILED, "make %s: %s", options.data_dir, g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot create directory %s: %s", options.data_dir,
+                            g_strerror(errno));
     global_options.server = options.servers;
     global_options.cacert = options.tls_ca;
     log_start("agent");
@@ -471,7 +475,7 @@ static int run_agent(const struct invocation *call)
     if (!make_warden_arguments(program, &arguments)) return EXIT_FAILED;
     log_flush();
     execv(arguments[0], arguments);
-    exit_code = command_fail(EXIT_FAILED, "start %s: %s", arguments[0], g_strerror(errno));
+    exit_code = command_fail(EXIT_FAILED, "cannot start %s: %s", arguments[0], g_strerror(errno));
     g_strfreev(arguments);
     return exit_code;
 }
@@ -503,27 +507,27 @@ static int run_agent_reload(const struct invocation *call)
         status_socket_read(options.data_dir, WARDEN_RELOAD_SOCKET, RELOAD_TIMEOUT_MS, &error);
     if (response == NULL) {
         return command_fail(EXIT_FAILED,
-                            "%s; the warden is not running or does not respond, or this is not its "
-                            "user or its --data-dir",
+                            "%s; the warden is not running or does not respond, or --data-dir is "
+                            "wrong, or it runs as another user",
                             error->message);
     }
     if (strcmp(response, WARDEN_RELOAD_DONE) != 0)
         return command_fail(EXIT_FAILED, "reload failed: %s",
-                            *response != '\0' ? response : "the warden has ended");
-    puts("the agent runs the installed program, with the settings that it was started with");
+                            *response != '\0' ? response : "the warden exited");
+    puts("agent reloaded: it now runs the installed program, with unchanged settings");
     return EXIT_DONE;
 }
 
 const struct command agent_reload_command = {
     .name = "agent reload",
-    .summary = "Replace this node's agent by the installed program",
+    .summary = "Replace this node's agent with the installed program",
     .usage = "--data-dir DIR | --config FILE",
-    .description =
-        "Replaces the running agent by the program that is installed now. The children\n"
-        "keep running. The new program first checks that it could serve; if it could not,\n"
-        "the running agent stays, and this command fails with the reason.\n\n"
-        "It accepts the options of 'brood agent' in order to find the data directory. It\n"
-        "does not apply them: changed settings need a restart.",
+    .description = "Replaces the running agent with the currently installed program. The\n"
+                   "children keep running. The new program first checks that it can run. If that\n"
+                   "check fails, the old agent keeps running and this command fails with the\n"
+                   "reason.\n\n"
+                   "The options of 'brood agent' are accepted only to find the data directory.\n"
+                   "To apply changed settings, restart the agent.",
     .options = {agent_options},
     .api = API_NONE,
     .has_config_file = true,
@@ -533,7 +537,7 @@ const struct command agent_reload_command = {
 static bool only_checks;
 
 static const struct cli_option worker_options[] = {
-    {"check", 0, OPTION_SWITCH(&only_checks), "Only check that this agent could serve"},
+    {"check", 0, OPTION_SWITCH(&only_checks), "Only check that this agent can run"},
     {0},
 };
 
@@ -586,7 +590,8 @@ static int run_agent_worker(const struct invocation *call)
 const struct command agent_worker_command = {
     .name = "agent-worker",
     .usage = "--servers URL[,URL] --data-dir DIR [OPTION...]",
-    .description = "The agent proper. The warden starts it with the options of 'brood agent'.",
+    .description = "The agent's worker process. The warden starts it with the options of\n"
+                   "'brood agent'.",
     .options = {agent_options, worker_options},
     .api = API_NONE,
     .has_config_file = true,

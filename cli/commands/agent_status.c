@@ -35,9 +35,9 @@ static void print_lease(const char *node, const Brood__LocalLease *lease)
                left, since, limit);
         break;
     case BROOD__LOCAL_LEASE__STATE__ENDED:
-        printf("lease ended; no leader for %s, and only a leader can grant a new one\n", since);
+        printf("lease expired; no leader for %s, and only a leader can grant a new one\n", since);
         break;
-    default: puts("no lease; it has not reached a leader yet");
+    default: puts("no lease; the agent has not reached a leader yet");
     }
 }
 
@@ -104,8 +104,8 @@ static int run_agent_status(const struct invocation *call)
                                                STATUS_SOCKET_NAME, TIMEOUT_MS, &error);
     if (text == NULL) {
         return command_fail(EXIT_FAILED,
-                            "%s; the agent is not running or does not respond, or this is not its "
-                            "user or its --data-dir",
+                            "%s; the agent is not running or does not respond, or --data-dir is "
+                            "wrong, or it runs as another user",
                             error->message);
     }
     message_autofree Brood__LocalStatus *status = (Brood__LocalStatus *)json_decode_tolerant(
@@ -124,10 +124,9 @@ const struct command agent_status_command = {
     .name = "agent status",
     .summary = "Show this node's lease and children, without a server",
     .usage = "[--data-dir DIR] [OPTION...]",
-    .description =
-        "Asks the agent on this machine for its lease, its witnesses and its children. It\n"
-        "needs no server and no token, so it works during an outage. Run it as the\n"
-        "agent's user or as root.",
+    .description = "Shows the lease, witnesses and children of the agent on this machine. It\n"
+                   "needs no server and no token, so it works during an outage. Run it as the\n"
+                   "agent's user or as root.",
     .options = {status_options},
     .api = API_ON_DEMAND,
     .run = run_agent_status,

@@ -52,7 +52,8 @@ static int run_api(const struct invocation *call)
     g_autofree char *method = g_ascii_strup(call->arguments[0], -1);
     const char *path = call->arguments[1], *body = call->arguments[2];
     if (!g_strv_contains(methods, method))
-        return command_fail(EXIT_USAGE, "'%s' is not a method: GET, PUT, POST, PATCH, DELETE",
+        return command_fail(EXIT_USAGE,
+                            "invalid method '%s': must be GET, PUT, POST, PATCH, DELETE or HEAD",
                             method);
     g_autofree char *full_path = path[0] == '/' ? g_strdup(path) : g_strconcat("/", path, NULL);
     g_autoptr(GString) input = NULL;

@@ -21,16 +21,17 @@ static struct {
 static const struct cli_option apply_options[] = {
     {"check", 0, OPTION_FLAG(&options.check), "Only validate the files; needs no cluster"},
     {"render", 0, OPTION_FLAG(&options.render),
-     "Only print the JSON for POST /v1/apply, one manifest a line; needs no cluster"},
+     "Only print the JSON for POST /v1/apply, one manifest per line; needs no cluster"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the plan without applying it"},
     {"if-plan", 0, OPTION_TEXT(&options.if_plan, "ID"),
-     "Fail unless the plan_id of 'brood diff -o json' still holds"},
+     "Fail if the plan differs from this plan_id of 'brood diff -o json'"},
     {"wait", 'w', OPTION_WAIT(&options.wait),
-     "Wait until the rollout has ended; with --wait=completed, also until all jobs have"},
+     "Wait for the rollout to finish; with --wait=completed, also for all jobs"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the manifest is accepted (default)"},
-    {"detach", 'd', OPTION_FLAG(&options.detach), "The same, and print only the deployment's id"},
+    {"detach", 'd', OPTION_FLAG(&options.detach),
+     "Like --no-wait, but print only the deployment's id"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
-     "Maximum time to wait (default: the rollout's own deadline decides)"},
+     "Maximum time to wait (default: until the rollout's deadline)"},
     {0},
 };
 
@@ -239,7 +240,8 @@ static void print_caveats(const cJSON *report)
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
         if (is_stopped(step)) {
-            printf("%s is stopped, and stays so: brood start %s\n", name_of(step), name_of(step));
+            printf("%s remains stopped; run 'brood start %s' to start it\n", name_of(step),
+                   name_of(step));
             continue;
         }
         cJSON_ArrayForEach(result, json_member(step, "results"))
@@ -250,16 +252,16 @@ static void print_caveats(const cJSON *report)
             jobs += json_true(result, "goes_on") && json_is(result, "restart", "temporary");
             unchecked += json_is(result, "state", "running") && !json_true(result, "has_readiness");
             if (json_is(result, "state", "stopped"))
-                printf("%s is stopped, and stays so: brood start %s\n", name, name);
+                printf("%s remains stopped; run 'brood start %s' to start it\n", name, name);
             if (json_is(result, "state", "completed") && json_is(step, "action", "none"))
                 printf("%s is unchanged, and was not run again\n", name);
         }
     }
     if (unchecked > 0)
-        printf("without a 'ready' check, and only seen to stay alive: %u\n", unchecked);
+        printf("children without a 'ready' check (only verified to be running): %u\n", unchecked);
     if (jobs == 0) return;
     printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
-    printf("temporary, so neither restarted nor moved to another node: %u\n", jobs);
+    printf("jobs that will not be restarted or moved (restart: temporary): %u\n", jobs);
 }
 
 /* A service that is stopped takes a new template without running it, so it may well be broken. */
@@ -272,8 +274,8 @@ static int check_tried(const cJSON *report)
             cJSON_GetArraySize(json_member(step, "diff")) == 0)
             continue;
         return command_fail(EXIT_CONFLICT,
-                            "%s has its new revision, but no replica has run it because all are "
-                            "stopped: brood start %s",
+                            "%s was updated, but the new revision has not run because all replicas "
+                            "are stopped; run 'brood start %s'",
                             name_of(step), name_of(step));
     }
     return EXIT_DONE;
@@ -316,7 +318,7 @@ static int post(struct api *api, const struct manifest_set *set, cJSON **report)
     int applied = cJSON_GetArraySize(json_member(*report, "manifests"));
     if (exit_code == EXIT_DONE || applied == 0) return exit_code;
     g_autofree char *ids = deployment_ids(*report);
-    return command_fail(exit_code, "before that, %d of %d manifests were applied: %s", applied,
+    return command_fail(exit_code, "%d of %d manifests were applied before the error: %s", applied,
                         count, ids);
 }
 
@@ -337,7 +339,8 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
     if (output_is_for_people()) print_plan(report);
     if (waits) exit_code = await_all(api, report, options.wait == UNTIL_COMPLETED, deadline_ms);
     else if (output_is_for_people() && !options.dry_run)
-        printf("Not waiting: check with brood ps, or brood deployments watch %s\n", ids);
+        printf("Not waiting for the rollout; run 'brood ps' or 'brood deployments watch %s'\n",
+               ids);
     cJSON_AddNumberToObject(report, "exit_code", exit_code);
     const cJSON *step = NULL;
     if (global_options.output == OUTPUT_JSON) show_json(report);
@@ -359,7 +362,8 @@ static int run_apply(const struct invocation *call)
 {
     (void)call;
     if (options.detach && (options.wait != UNTIL_NOT_GIVEN || options.dry_run))
-        return command_fail(EXIT_USAGE, "--detach goes with neither --wait nor --dry-run");
+        return command_fail(EXIT_USAGE,
+                            "--detach cannot be used together with --wait or --dry-run");
     int64_t deadline_ms = rollout_deadline(options.timeout_ms);
     manifest_set_autoclear struct manifest_set set = {0};
     int exit_code = manifest_set_read(&set, options.check || options.render);
@@ -376,16 +380,16 @@ const struct command apply_command = {
     .name = "apply",
     .summary = "Create and update services and children from manifests",
     .usage = "-f FILE|DIR [OPTION...]",
-    .description =
-        "Creates and updates children from manifests. A manifest is a child spec, a list\n"
-        "of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the same\n"
-        "supervisor are merged into one manifest, and each manifest is one deployment.\n"
-        "Several are all checked first; then each succeeds or fails by itself. An entry\n"
-        "with a 'count' is a service.\n\n"
-        "  brood apply -f deploy --var release=1.4.2 --rolling 1 --wait\n\n"
-        "With --wait the exit code is 0 if the release runs, 4 if another one superseded\n"
-        "it, 5 if a child fits on no node, 6 if it failed, 7 after --timeout, 10 if it was\n"
-        "rolled back, and 12 if its canaries await 'brood promote'.",
+    .description = "Creates and updates children from manifests. A manifest is a child spec, a\n"
+                   "list of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the\n"
+                   "same supervisor are merged into one manifest, and each manifest is one\n"
+                   "deployment. All manifests are validated first; then each succeeds or fails\n"
+                   "independently. An entry with a 'count' is a service.\n\n"
+                   "  brood apply -f deploy --var release=1.4.2 --rolling 1 --wait\n\n"
+                   "With --wait, the exit code is 0 if the release is running, 4 if another\n"
+                   "release superseded it, 5 if a child cannot be placed on any node, 6 if the\n"
+                   "rollout failed, 7 if --timeout expired, 10 if the release was rolled back,\n"
+                   "and 12 if its canaries are waiting for 'brood promote'.",
     .options = {manifest_set_options, apply_options},
     .api = API_ON_DEMAND,
     .run = run_apply,

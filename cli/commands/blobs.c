@@ -13,7 +13,7 @@ static struct {
 
 static const struct cli_option push_options[] = {
     {"majority", 0, OPTION_FLAG(&options.majority),
-     "Succeed once most servers have it; the others copy it when they are back"},
+     "Succeed once a majority of servers has the file; the others copy it later"},
     {0},
 };
 
@@ -32,7 +32,7 @@ static int push(struct api *api, const char *name, struct summed_file *file)
         api_send(api, &request, &response);
     }
     if (response.exit_code != EXIT_DONE) return api_fail(&response);
-    fprintf(stderr, "%s: %s\n", name, was_there ? "the cluster has it already" : "pushed");
+    fprintf(stderr, "%s: %s\n", name, was_there ? "already stored in the cluster" : "pushed");
     puts(global_options.output == OUTPUT_JSON ? response.body : summed_file_sum(file));
     return EXIT_DONE;
 }
@@ -41,7 +41,9 @@ static int run_push(const struct invocation *call)
 {
     const char *name = call->arguments[0];
     if (g_file_test(name, G_FILE_TEST_EXISTS) && !g_file_test(name, G_FILE_TEST_IS_REGULAR))
-        return command_fail(EXIT_USAGE, "'%s' is not a regular file; pack a folder with tar", name);
+        return command_fail(EXIT_USAGE,
+                            "'%s' is not a regular file; to push a directory, archive it with tar",
+                            name);
     g_autoptr(GError) error = NULL;
     struct summed_file *file = summed_file_open(name, O_RDONLY, &error);
     if (file == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
@@ -55,8 +57,9 @@ const struct command push_command = {
     .name = "push",
     .summary = "Store a program or an archive in the cluster",
     .usage = "FILE [OPTION...]",
-    .description = "Stores a program or an archive on all servers, and prints its SHA-256. A spec\n"
-                   "names it by that: \"artifacts\": [{\"blob\": SUM, \"unpack\": true}].\n\n"
+    .description = "Stores a program or an archive on all servers, and prints its SHA-256. A\n"
+                   "spec refers to the file by this checksum: \"artifacts\": [{\"blob\": SUM,\n"
+                   "\"unpack\": true}].\n\n"
                    "  build=$(brood push web.tar.gz)\n"
                    "  brood apply -f web.yaml --var build=$build --wait",
     .arguments = {1, 1},
@@ -66,7 +69,7 @@ const struct command push_command = {
 
 static const struct cli_option blobs_options[] = {
     {"missing", 0, OPTION_FLAG(&options.missing),
-     "List only those whose content the leader does not have, as after a restore"},
+     "List only files whose content is missing on the leader, such as after a restore"},
     {0},
 };
 
@@ -88,9 +91,9 @@ const struct command blobs_command = {
     .name = "blobs",
     .summary = "List the files that were pushed",
     .usage = "[OPTION...]",
-    .description =
-        "Lists the files that were pushed. One is used while a generation names it that\n"
-        "runs or may be returned to. The others go after a day (--blob-grace).",
+    .description = "Lists the files that were pushed. A file is in use while a running\n"
+                   "generation, or one that is kept for rollback, refers to it. Unused files are\n"
+                   "deleted after a day (see --blob-grace of 'brood server').",
     .options = {blobs_options},
     .run = run_blobs,
 };
@@ -110,9 +113,9 @@ static int run_blobs_remove(const struct invocation *call)
 
 const struct command blobs_remove_command = {
     .name = "blobs rm",
-    .summary = "Remove pushed files that no spec names",
+    .summary = "Remove pushed files that no spec refers to",
     .usage = "SHA256... [OPTION...]",
-    .description = "Removes pushed files that are not used.",
+    .description = "Removes pushed files that are not in use.",
     .arguments = {1, UNLIMITED},
     .run = run_blobs_remove,
 };

@@ -18,7 +18,7 @@ static const struct cli_option move_options[] = {
     {"to", 0, OPTION_TEXT(&options.node, "NODE"), "Target node (default: any other node)"},
     {"node", 0, OPTION_TEXT(&options.node, "NODE"), NULL},
     {"rebind", 0, OPTION_FLAG(&options.rebind),
-     "Leave the child's data behind, and bind it to whatever data the target node has"},
+     "Bind the child to the data on the target node; its current data is not moved"},
     {0},
 };
 
@@ -92,7 +92,7 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     if (exit_code != EXIT_DONE) return exit_code;
     if (action->goal == WAIT_MOVED && resource->service != NULL) {
         return command_fail(EXIT_CONFLICT,
-                            "'%s' is a service: move one of its replicas, or use brood rebalance",
+                            "'%s' is a service: move one of its replicas, or run 'brood rebalance'",
                             resource->name);
     }
     g_autofree char *path = resource_path(resource, action->suffix);
@@ -204,7 +204,7 @@ static int send_and_await(struct api *api, char **names, int count, const struct
 static int run_start(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/start", .accepted = "start asked for", .goal = WAIT_RUNNING};
+        .method = "POST", .suffix = "/start", .accepted = "start requested", .goal = WAIT_RUNNING};
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
@@ -222,7 +222,7 @@ const struct command start_command = {
 static int run_stop(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/stop", .accepted = "stop asked for", .goal = WAIT_STOPPED};
+        .method = "POST", .suffix = "/stop", .accepted = "stop requested", .goal = WAIT_STOPPED};
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
@@ -242,7 +242,7 @@ static int restart_children(struct api *api, GPtrArray *names)
 {
     static const struct action action = {.method = "POST",
                                          .suffix = "/restart",
-                                         .accepted = "restart asked for",
+                                         .accepted = "restart requested",
                                          .goal = WAIT_RUNNING};
     return send_and_await(api, (char **)names->pdata, (int)names->len, &action, NULL);
 }
@@ -261,7 +261,8 @@ static int run_restart(const struct invocation *call)
     }
     if (exit_code != EXIT_DONE) return exit_code;
     if (pace_is_given() && (int)children->len == call->count)
-        return command_fail(EXIT_USAGE, "--rolling, --stable and --force need a service's name");
+        return command_fail(EXIT_USAGE,
+                            "--rolling, --stable and --force can only be used with a service");
     return restart_children(call->api, children);
 }
 
@@ -269,10 +270,10 @@ const struct command restart_command = {
     .name = "restart",
     .summary = "Restart services or children",
     .usage = "NAME... [OPTION...]",
-    .description =
-        "Restarts the replicas of a service a few at a time, as its update policy says.\n"
-        "Services are restarted one after the other, up to the first failure. Then all\n"
-        "children that are named, replicas included, are restarted at once.",
+    .description = "Restarts the replicas of a service a few at a time, according to its update\n"
+                   "policy. Services are restarted one after the other, and the command stops at\n"
+                   "the first failure. Children and individual replicas given by name are then\n"
+                   "restarted all at once.",
     .arguments = {1, UNLIMITED},
     .options = {pace_options, action_options},
     .run = run_restart,
@@ -281,9 +282,9 @@ const struct command restart_command = {
 static int run_move(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/move", .accepted = "move asked for", .goal = WAIT_MOVED};
+        .method = "POST", .suffix = "/move", .accepted = "move requested", .goal = WAIT_MOVED};
     if (call->count == 2 && options.node != NULL)
-        return command_fail(EXIT_USAGE, "give the node once: as the second word, or by --to");
+        return command_fail(EXIT_USAGE, "the NODE argument and --to cannot be used together");
     const char *node = call->count == 2 ? call->arguments[1] : options.node;
     g_autoptr(cJSON) json = cJSON_CreateObject();
     if (node != NULL) cJSON_AddStringToObject(json, "node", node);
@@ -296,11 +297,11 @@ const struct command move_command = {
     .name = "move",
     .summary = "Move a child to another node",
     .usage = "NAME [NODE] [OPTION...]",
-    .description =
-        "Stops a child, then starts it on another node: brood move web n3\n\n"
-        "brood moves no data, so a child that is bound to its data needs --rebind. Copy\n"
-        "the data first, while the child is stopped. With the child's own node, --rebind\n"
-        "accepts what is there now, for example after a reinstallation or a restore.",
+    .description = "Stops a child, then starts it on another node: brood move web n3\n\n"
+                   "brood does not move data, so a child that is bound to its data requires\n"
+                   "--rebind. Copy the data first, while the child is stopped. If NODE is the\n"
+                   "child's current node, --rebind accepts the data that is there now, for\n"
+                   "example after a reinstallation or a restore.",
     .arguments = {1, 2},
     .options = {move_options, action_options},
     .run = run_move,
@@ -309,7 +310,7 @@ const struct command move_command = {
 static int run_remove(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "DELETE", .suffix = "", .accepted = "removal asked for", .goal = WAIT_REMOVED};
+        .method = "DELETE", .suffix = "", .accepted = "removal requested", .goal = WAIT_REMOVED};
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
@@ -317,8 +318,8 @@ const struct command remove_command = {
     .name = "rm",
     .summary = "Stop and remove services or children",
     .usage = "NAME... [OPTION...]",
-    .description =
-        "Stops children, or all replicas of a service, then removes them with their specs.",
+    .description = "Stops children, or all replicas of a service, then removes them with their\n"
+                   "specs.",
     .arguments = {1, UNLIMITED},
     .options = {action_options},
     .run = run_remove,
@@ -376,7 +377,9 @@ static int await_reload(struct api *api, const char *name, int64_t end_ms,
     while (json_is(json_member(response->json, "reload"), "state", "pending")) {
         int64_t wait_ms = MIN(end_ms - monotonic_ms(), POLL_MAX_MS);
         if (wait_ms <= 0)
-            return command_fail(EXIT_TIMED_OUT, "%s: its reload is still pending", name);
+            return command_fail(EXIT_TIMED_OUT,
+                                "%s: timed out waiting for the reload, which is still pending",
+                                name);
         g_autofree char *path =
             g_strdup_printf("%s?index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GINT64_FORMAT, child,
                             response->index, wait_ms);
@@ -387,7 +390,7 @@ static int await_reload(struct api *api, const char *name, int64_t end_ms,
     const char *reason = json_string(reload, "reason");
     if (json_is(reload, "state", "done")) return EXIT_DONE;
     return command_fail(EXIT_FAILED, "%s: %s", name,
-                        reason != NULL ? reason : "it ended during the reload");
+                        reason != NULL ? reason : "exited during the reload");
 }
 
 /* A replica that was not running has not been asked, and has no `reload`. */
@@ -426,7 +429,7 @@ static int reload(struct api *api, const char *name)
     if (exit_code != EXIT_DONE) return exit_code;
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
     else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else printf("%s: %s\n", name, wait_options.no_wait ? "asked to reload" : "reloaded");
+    else printf("%s: %s\n", name, wait_options.no_wait ? "reload requested" : "reloaded");
     return EXIT_DONE;
 }
 
@@ -440,11 +443,11 @@ static int run_reload(const struct invocation *call)
 
 const struct command reload_command = {
     .name = "reload",
-    .summary = "Make a service or child read its configuration again",
+    .summary = "Reload the configuration of a service or child",
     .usage = "NAME... [OPTION...]",
-    .description =
-        "Reloads children as their specs say, one after the other, up to the first failure.\n"
-        "The running replicas of a service are reloaded at once.",
+    .description = "Reloads children one after the other, by the method given in their specs,\n"
+                   "and stops at the first failure. The running replicas of a service are\n"
+                   "reloaded at once.",
     .arguments = {1, UNLIMITED},
     .options = {reload_options},
     .run = run_reload,

@@ -78,7 +78,8 @@ static void print_cluster(const struct api_response *response)
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
            cluster->index);
     if (cluster->settling)
-        puts("recovered from an older copy: nothing is started until the old leases have expired");
+        puts("recovered from an older copy of the state: no child is started until the old leases "
+             "have expired");
     print_servers(cluster);
     print_leases(cluster);
     if (cluster->known_format > cluster->format) {
@@ -110,7 +111,7 @@ static int upgrade_cluster(struct api *api)
     if (!api_get_cluster(api, false, &response)) return api_fail(&response);
     unsigned format = response.cluster->known_format;
     if (format <= response.cluster->format) {
-        printf("format %u is in use: the servers' releases know no newer one\n", format);
+        printf("format %u is in use; no newer format is supported by all servers\n", format);
         return EXIT_DONE;
     }
     g_autofree char *body = g_strdup_printf("{\"format\":%u}", format);
@@ -136,8 +137,8 @@ static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *w
 {
     const Brood__ClusterServer *server = find_server(cluster, id);
     command_fail(EXIT_TIMED_OUT, "timed out waiting for server %u to %s: it is %s", id, what,
-                 server == NULL    ? "not there"
-                 : server->awaited ? "announced, but was not started"
+                 server == NULL    ? "not a cluster member"
+                 : server->awaited ? "announced, but has not been started"
                                    : server->role);
     for (size_t i = 0; i < cluster->n_alarms; i++) {
         g_autofree char *detail = text_for_terminal(cluster->alarms[i]->detail);
@@ -159,8 +160,9 @@ static int await_server(struct api *api, unsigned id, bool voter, int64_t deadli
             return EXIT_DONE;
         }
         if (monotonic_ms() >= deadline_ms)
-            return responded ? out_of_time(response.cluster, id, voter ? "become a voter" : "go")
-                             : api_fail(&response);
+            return responded
+                       ? out_of_time(response.cluster, id, voter ? "become a voter" : "be removed")
+                       : api_fail(&response);
         g_usleep(POLL_MS * 1000);
     }
 }
@@ -207,12 +209,12 @@ static int await_blobs(struct api *api, unsigned id, int64_t deadline_ms)
     g_auto(api_response) any = {0};
     if (!api_get(api, "/v1/blobs?limit=1", &any)) return api_fail(&any);
     if (cJSON_GetArraySize(pages_items(&any)) == 0) return EXIT_DONE;
-    fprintf(stderr, "server %u copies the blobs\n", id);
+    fprintf(stderr, "waiting for server %u to copy the blobs\n", id);
     while (!has_blobs(api, id)) {
         if (monotonic_ms() >= deadline_ms)
             return command_fail(
                 EXIT_TIMED_OUT,
-                "timed out waiting for server %u to say that it has all blobs: brood status", id);
+                "timed out waiting for server %u to copy all blobs; run 'brood status'", id);
         g_usleep(POLL_MS * 1000);
     }
     return EXIT_DONE;
@@ -238,7 +240,7 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
         if (exit_code != EXIT_DONE) return exit_code;
     }
     if (!is_voter(server))
-        fprintf(stderr, "server %u is expected; start it with: brood server --id %u --join …\n", id,
+        fprintf(stderr, "waiting for server %u; start it with: brood server --id %u --join …\n", id,
                 id);
     int exit_code = await_server(api, id, true, deadline_ms);
     return exit_code != EXIT_DONE || options.no_wait ? exit_code
@@ -266,25 +268,28 @@ static int change_servers(struct api *api, const struct invocation *call)
     const char *verb = call->arguments[0];
     bool adds = strcmp(verb, "add") == 0, replaces = strcmp(verb, "replace") == 0;
     if (!adds && !replaces && strcmp(verb, "remove") != 0)
-        return command_fail(EXIT_USAGE,
-                            "cluster '%s': add, remove, replace, set or upgrade is expected", verb);
+        return command_fail(
+            EXIT_USAGE,
+            "unknown subcommand 'cluster %s': expected add, remove, replace, set or upgrade", verb);
     if (replaces && options.no_wait)
         return command_fail(EXIT_USAGE, "cluster replace does not support --no-wait");
     guint64 ids[2] = {0, 0};
     for (int i = 1; i < call->count; i++) {
         const char *text = call->arguments[i];
         if (!g_ascii_string_to_unsigned(text, 10, 1, G_MAXINT32, &ids[i - 1], NULL))
-            return command_fail(EXIT_USAGE, "'%s' is not a server id: a number is needed", text);
+            return command_fail(EXIT_USAGE, "invalid server id '%s': must be a positive integer",
+                                text);
     }
     if (call->count != (replaces ? 3 : 2))
-        return command_fail(EXIT_USAGE, "cluster %s needs %s", verb,
-                            replaces ? "two ids: the old and the new one" : "one id");
+        return command_fail(EXIT_USAGE, "cluster %s requires %s", verb,
+                            replaces ? "two server ids, OLD and NEW" : "one server id");
     if ((options.raft == NULL) != (options.http == NULL))
-        return command_fail(EXIT_USAGE, "--raft and --http go together");
+        return command_fail(EXIT_USAGE, "--raft and --http must be used together");
     if (adds && options.raft == NULL)
-        return command_fail(EXIT_USAGE, "cluster add needs --raft and --http");
+        return command_fail(EXIT_USAGE, "cluster add requires --raft and --http");
     if (ids[0] == ids[1])
-        return command_fail(EXIT_USAGE, "a server is replaced by one with a new id");
+        return command_fail(EXIT_USAGE,
+                            "the new server must have a different id from the old server");
 
     int64_t deadline_ms = monotonic_ms() + options.timeout_ms;
     if (replaces) return replace_server(api, (unsigned)ids[0], (unsigned)ids[1], deadline_ms);

@@ -11,14 +11,14 @@ static struct {
 } options;
 
 static const struct cli_option filter_options[] = {
-    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Deployments of this owner"},
-    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Deployments of this supervisor"},
+    {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Filter by owner"},
+    {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"), "Filter by supervisor"},
     {0},
 };
 
 static const struct cli_option watch_options[] = {
     {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
-     "Maximum time to wait (default: the rollout's own deadline decides)"},
+     "Maximum time to wait (default: until the rollout's deadline)"},
     {0},
 };
 
@@ -105,9 +105,10 @@ static int run_deployments_watch(const struct invocation *call)
 
 const struct command deployments_watch_command = {
     .name = "deployments watch",
-    .summary = "Follow a rollout to its end",
+    .summary = "Follow a rollout until it finishes",
     .usage = "DEPLOYMENT... [OPTION...]",
-    .description = "Follows a rollout to its end, and exits as 'brood apply --wait' does.",
+    .description = "Follows a rollout until it finishes, with the same exit codes as\n"
+                   "'brood apply --wait'.",
     .arguments = {1, UNLIMITED},
     .options = {watch_options},
     .run = run_deployments_watch,
@@ -122,7 +123,8 @@ const struct command deployments_pause_command = {
     .name = "deployments pause",
     .summary = "Pause a rollout",
     .usage = "DEPLOYMENT... [OPTION...]",
-    .description = "Replaces no further child until the rollout is resumed.",
+    .description = "Pauses a rollout. No more children are replaced until the rollout is\n"
+                   "resumed.",
     .arguments = {1, UNLIMITED},
     .run = run_deployments_pause,
 };
@@ -136,7 +138,8 @@ const struct command deployments_resume_command = {
     .name = "deployments resume",
     .summary = "Resume a paused rollout",
     .usage = "DEPLOYMENT... [OPTION...]",
-    .description = "Goes on with a paused rollout, and exits as 'brood apply --wait' does.",
+    .description = "Resumes a paused rollout and waits for it, with the same exit codes as\n"
+                   "'brood apply --wait'.",
     .arguments = {1, UNLIMITED},
     .options = {rollout_wait_options},
     .run = run_deployments_resume,
@@ -149,9 +152,9 @@ static int run_deployments_abort(const struct invocation *call)
 
 const struct command deployments_abort_command = {
     .name = "deployments abort",
-    .summary = "End a rollout where it is",
+    .summary = "Abort a rollout without rolling it back",
     .usage = "DEPLOYMENT... [OPTION...]",
-    .description = "Ends a rollout where it is. Each child keeps the spec that it has now.",
+    .description = "Aborts a rollout without rolling it back. Each child keeps its current spec.",
     .arguments = {1, UNLIMITED},
     .run = run_deployments_abort,
 };
@@ -169,7 +172,7 @@ static int run_promote(const struct invocation *call)
         ids[0] = (char *)json_string(resource.service, "deployment");
     }
     if (ids[0] == NULL) {
-        return command_fail(EXIT_CONFLICT, "'%s' is not a service with a rollout under way",
+        return command_fail(EXIT_CONFLICT, "'%s' is not a service with a rollout in progress",
                             resource.name);
     }
     return rollout_steer(call->api, ids, "/promote", NULL, !wait_options.no_wait);
@@ -179,12 +182,11 @@ const struct command promote_command = {
     .name = "promote",
     .summary = "Continue a rollout after its canaries",
     .usage = "SERVICE|DEPLOYMENT [OPTION...]",
-    .description =
-        "Gives the new revision to the remaining replicas, and exits as 'brood apply\n"
-        "--wait' does. A service stands for its whole deployment. To reject the canaries,\n"
-        "use 'brood rollback'.\n\n"
-        "  brood apply -f deploy --canary 1 --wait   # exits with 12\n"
-        "  brood promote web",
+    .description = "Rolls out the new revision to the remaining replicas and waits, with the\n"
+                   "same exit codes as 'brood apply --wait'. Naming a service promotes its whole\n"
+                   "deployment. To reject the canaries, use 'brood rollback'.\n\n"
+                   "  brood apply -f deploy --canary 1 --wait   # exits with 12\n"
+                   "  brood promote web",
     .arguments = {1, 1},
     .options = {rollout_wait_options},
     .run = run_promote,

@@ -105,7 +105,7 @@ static void dev_end(struct dev *dev, int exit_code)
         dev_move_on(dev);
         return;
     }
-    g_message("stopping (once more kills what is left)");
+    g_message("stopping (press Ctrl-C again to kill the remaining processes)");
     dev->exit_code = exit_code;
     dev->phase = PHASE_AGENTS_LEAVE;
     for (guint i = 0; i < dev->units->len; i++) {
@@ -141,13 +141,13 @@ static void on_restart(uv_timer_t *timer)
 {
     struct unit *unit = timer->data;
     unit_start(unit);
-    if (unit->pid != 0) g_message("%s started again, pid %d", unit->name, (int)unit->pid);
+    if (unit->pid != 0) g_message("%s restarted, pid %d", unit->name, (int)unit->pid);
 }
 
 static char *end_text(int status)
 {
     if (WIFSIGNALED(status)) return g_strdup_printf("killed by signal %d", WTERMSIG(status));
-    return g_strdup_printf("ended with code %d", WEXITSTATUS(status));
+    return g_strdup_printf("exited with code %d", WEXITSTATUS(status));
 }
 
 /* The last lines of what it wrote. */
@@ -159,7 +159,10 @@ static void print_log_end(const struct unit *unit)
     size_t start = size;
     for (unsigned lines = 0; start > 0 && (lines += text[start - 1] == '\n') < 11;)
         start--;
-    fprintf(stderr, "the end of %s:\n%s", unit->log, text + start);
+    fprintf(stderr,
+            "last lines of %s:\n"
+            "%s",
+            unit->log, text + start);
 }
 
 static void unit_ended(struct unit *unit, int status)
@@ -175,7 +178,7 @@ static void unit_ended(struct unit *unit, int status)
             unit->pid = adopted;
             unit->started_ms = uv_now(&dev->loop);
             dev_process_guard(adopted);
-            g_warning("%s %s; goes on as pid %d", unit->name, how, (int)adopted);
+            g_warning("%s %s; now running as pid %d", unit->name, how, (int)adopted);
             return;
         }
     }
@@ -186,10 +189,10 @@ static void unit_ended(struct unit *unit, int status)
         print_log_end(unit);
         dev_end(dev, EXIT_FAILED);
     } else if (dev->settings.restarts) {
-        g_warning("%s %s; is started again in a second", unit->name, how);
+        g_warning("%s %s; restarting in 1s", unit->name, how);
         uv_timer_start(&unit->timer, on_restart, RESTART_MS, 0);
     } else {
-        g_warning("%s %s; stays dead", unit->name, how);
+        g_warning("%s %s; not restarted (--no-restart)", unit->name, how);
     }
 }
 
@@ -255,11 +258,11 @@ static bool dev_lock(const char *directory, int *lock)
     g_autofree char *path = g_strconcat(directory, "/dev.lock", NULL);
     *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (*lock < 0) {
-        command_fail(EXIT_FAILED, "open %s: %s", path, g_strerror(errno));
+        command_fail(EXIT_FAILED, "cannot open %s: %s", path, g_strerror(errno));
         return false;
     }
     if (flock(*lock, LOCK_EX | LOCK_NB) == 0) return true;
-    command_fail(EXIT_CONFLICT, "another 'brood dev' runs in %s", directory);
+    command_fail(EXIT_CONFLICT, "another 'brood dev' is already running in %s", directory);
     close(*lock);
     return false;
 }
@@ -277,7 +280,7 @@ static void dev_await_leftovers(struct dev *dev)
                 : g_strdup_printf("%s/warden-n%u.pid", dev->settings.directory, unit->number);
         pid_t pid = dev_process_leftover(file, data);
         if (pid == 0) continue;
-        g_message("%s waits until pid %d of an earlier run has ended", unit->name, (int)pid);
+        g_message("%s: waiting for pid %d from an earlier run to exit", unit->name, (int)pid);
         kill(pid, SIGTERM);
         while (dev->phase == PHASE_UP && dev_process_leftover(file, data) == pid) {
             g_usleep(LEFTOVER_PAUSE_MS * 1000);
@@ -302,7 +305,8 @@ static void dev_start(struct dev *dev, const char *program)
                dev_http_port(settings, unit->kind, unit->number), unit->log);
     }
     if (dev->phase == PHASE_UP)
-        printf("dashboard  http://127.0.0.1:%u/   (ctrl-C stops it all)\n", settings->http_port);
+        printf("dashboard  http://127.0.0.1:%u/   (press Ctrl-C to stop the cluster)\n",
+               settings->http_port);
     fflush(stdout);
 }
 
@@ -328,7 +332,8 @@ static int dev_run(const struct dev_settings *settings, const char *program)
 {
     struct dev dev = {.settings = *settings, .phase = PHASE_UP, .exit_code = EXIT_DONE};
     int lock = -1, code = uv_loop_init(&dev.loop);
-    if (code != 0) return command_fail(EXIT_FAILED, "start the event loop: %s", uv_strerror(code));
+    if (code != 0)
+        return command_fail(EXIT_FAILED, "cannot start the event loop: %s", uv_strerror(code));
     if (!dev_lock(settings->directory, &lock)) {
         uv_loop_close(&dev.loop);
         return EXIT_CONFLICT;
@@ -378,23 +383,25 @@ static const struct cli_option dev_options[] = {
     {"election-ms", 0, OPTION_TEXT(&options.election_ms, "MS"),
      "Election timeout of the servers; raise it on a slow machine"},
     {"no-restart", 0, OPTION_FLAG(&options.no_restart),
-     "Do not restart servers and agents that die, to try out failures"},
+     "Do not restart servers and agents that exit, for testing failures"},
     {0},
 };
 
 static bool check_options(void)
 {
     if (options.servers < 1 || options.servers > 9) {
-        command_fail(EXIT_USAGE, "--servers: 1 to 9; odd numbers survive more losses");
+        command_fail(EXIT_USAGE,
+                     "--servers must be between 1 and 9 (an odd number is recommended)");
         return false;
     }
     if (options.agents < 0 || options.agents > DEV_UNITS_MAX) {
-        command_fail(EXIT_USAGE, "--agents: 0 to %d", DEV_UNITS_MAX);
+        command_fail(EXIT_USAGE, "--agents must be between 0 and %d", DEV_UNITS_MAX);
         return false;
     }
     int blocks = MAX(options.servers, options.agents);
     if (options.http_port < 1 || options.http_port + DEV_BLOCK * blocks > 65535) {
-        command_fail(EXIT_USAGE, "--http-port: from %d on there is no room for all ports",
+        command_fail(EXIT_USAGE,
+                     "invalid --http-port %d: all ports of the cluster must be between 1 and 65535",
                      options.http_port);
         return false;
     }
@@ -407,14 +414,17 @@ static int run_dev(const struct invocation *call)
     if (!check_options()) return EXIT_USAGE;
     g_autoptr(GError) error = NULL;
     g_autofree char *program = g_file_read_link("/proc/self/exe", &error);
-    if (program == NULL) return command_fail(EXIT_FAILED, "find this program: %s", error->message);
+    if (program == NULL)
+        return command_fail(EXIT_FAILED, "cannot find the path of this program: %s",
+                            error->message);
     bool temporary = options.data_dir == NULL;
     g_autofree char *directory = temporary ? g_dir_make_tmp("brood-dev-XXXXXX", &error)
                                            : g_canonicalize_filename(options.data_dir, NULL);
     if (directory == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     umask(022); /* children of other users must reach their files below this directory */
     if ((temporary ? chmod(directory, 0711) : g_mkdir_with_parents(directory, 0755)) != 0)
-        return command_fail(EXIT_FAILED, "make %s: %s", directory, g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot create directory %s: %s", directory,
+                            g_strerror(errno));
     struct dev_settings settings = {.servers = (unsigned)options.servers,
                                     .agents = (unsigned)options.agents,
                                     .http_port = (unsigned)options.http_port,

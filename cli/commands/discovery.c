@@ -49,7 +49,7 @@ static const struct cli_option dns_options[] = {
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
      "How long clients may cache an answer (default: the cluster's lease)"},
     {"max-stale", 0, OPTION_DURATION(&options.max_stale_ms),
-     "How long to answer from memory without servers (default: 7d; 0: no limit)"},
+     "How long to serve cached records while no server is reachable (default: 7d; 0: no limit)"},
     {0},
 };
 
@@ -88,7 +88,7 @@ const struct command dns_command = {
 static const struct cli_option template_options[] = {
     {"once", 0, OPTION_FLAG(&options.once), "Write the file and exit"},
     {"check", 0, OPTION_TEXT(&options.check, "COMMAND"),
-     "Replace FILE only if this succeeds; the new text's path is its last argument"},
+     "Replace FILE only if COMMAND succeeds; the new file's path is its last argument"},
     {"pid-file", 0, OPTION_TEXT(&options.pid_file, "FILE"),
      "After each change, signal the process whose id is in this file"},
     {"signal", 0, OPTION_TEXT(&options.signal, "SIGNAL"),
@@ -96,7 +96,7 @@ static const struct cli_option template_options[] = {
     {"interval", 0, OPTION_DURATION(&options.interval_ms),
      "Minimum time between two changes (default: 1s)"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
-     "Time limit for each command, and with --once for the servers (default: 30s)"},
+     "Time limit for each command, and with --once also for the servers' response (default: 30s)"},
     {0},
 };
 
@@ -141,7 +141,7 @@ static void reread_template(struct writer *writer)
 {
     g_autoptr(GError) error = NULL;
     writer->must_reread = false;
-    if (read_template(writer, &error)) g_message("read %s again", writer->template_path);
+    if (read_template(writer, &error)) g_message("reloaded %s", writer->template_path);
     else g_warning("%s: %s; keeping the previous template", writer->template_path, error->message);
 }
 
@@ -153,7 +153,7 @@ static enum template_outcome render(struct writer *writer)
     g_string_truncate(writer->text, 0);
     enum template_outcome outcome =
         template_render(writer->parsed, &writer->source, writer->text, notes);
-    if (outcome == TEMPLATE_TOO_MANY) g_string_assign(notes, "nothing is written: " TOO_MANY "\n");
+    if (outcome == TEMPLATE_TOO_MANY) g_string_assign(notes, "nothing was written: " TOO_MANY "\n");
     if (outcome == TEMPLATE_WAITS || g_string_equal(notes, writer->notes)) return outcome;
     g_string_assign(writer->notes, notes->str);
     for (const char *at = notes->str; *at != '\0'; at = strchr(at, '\n') + 1)
@@ -178,7 +178,8 @@ static bool send_signal(const struct writer *writer, GError **error)
     if (!g_file_get_contents(options.pid_file, &text, NULL, error)) return false;
     /* 0 and below would mean many processes. */
     if (!g_ascii_string_to_signed(g_strstrip(text), 10, 1, G_MAXINT, &pid, NULL))
-        return error_set(error, ERROR_INVALID, "'%s' holds no process id", options.pid_file);
+        return error_set(error, ERROR_INVALID, "'%s' does not contain a process id",
+                         options.pid_file);
     return kill((pid_t)pid, writer->signal) == 0 ||
            fail_errno(error, "signal the process in", options.pid_file);
 }
@@ -198,7 +199,7 @@ static bool passes_check(const struct writer *writer, const char *candidate, GEr
     g_ptr_array_add(arguments, (char *)candidate);
     g_ptr_array_add(arguments, NULL);
     if (run_program((char **)arguments->pdata, error)) return true;
-    g_prefix_error(error, "'%s' is unchanged: check its new text: ", writer->path);
+    g_prefix_error(error, "'%s' is unchanged: --check failed: ", writer->path);
     return false;
 }
 
@@ -225,7 +226,7 @@ static bool write_if_changed(struct writer *writer, GError **error)
     bool exists = stat(writer->path, &old) == 0;
     if (!exists && errno != ENOENT) return fail_errno(error, "write", writer->path);
     if (exists && !S_ISREG(old.st_mode))
-        return error_set(error, ERROR_INVALID, "'%s' is not a file", writer->path);
+        return error_set(error, ERROR_INVALID, "'%s' is not a regular file", writer->path);
     g_autofree char *target = follow_links(writer->path);
     /* A file that was there before this process started may never have been checked. */
     if (g_file_get_contents(target, &before, NULL, NULL) && strcmp(before, writer->text->str) == 0)
@@ -260,11 +261,14 @@ static int write_once(struct writer *writer)
     while ((outcome = render(writer)) == TEMPLATE_WAITS) {
         int64_t left_ms = until_ms - monotonic_ms();
         if (left_ms <= 0 || !foreground_await(&writer->updated, left_ms))
-            return command_fail(EXIT_NO_SERVER, "nothing is written: the members are not known");
+            return command_fail(EXIT_NO_SERVER,
+                                "nothing was written: cannot get the members from the servers");
     }
     if (outcome == TEMPLATE_TOO_MANY) return EXIT_FAILED; /* render has said why */
     if (outcome == TEMPLATE_DENIED)
-        return command_fail(EXIT_DENIED, "nothing is written: the token may not read the members");
+        return command_fail(
+            EXIT_DENIED,
+            "nothing was written: permission denied: the token may not read the members");
     if (writer->path == NULL) fputs(writer->text->str, stdout);
     else if (!write_if_changed(writer, &error) || !notify_reader(writer, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
@@ -305,7 +309,7 @@ static int keep_writing(struct writer *writer, uv_loop_t *loop)
             pause_ms = CLAMP(2 * pause_ms, RETRY_FIRST_MS, RETRY_MAX_MS);
             retry_ms = monotonic_ms() + pause_ms;
             g_string_assign(failed, writer->text->str);
-            g_warning("%s; trying again", error->message);
+            g_warning("%s; retrying", error->message);
             foreground_sleep(options.interval_ms);
         }
     }
@@ -329,13 +333,14 @@ static int read_arguments(const struct invocation *call, struct writer *writer)
     writer->command = call->rest != NULL && call->rest[0] != NULL ? call->rest : NULL;
     writer->signal = options.signal != NULL ? signal_from_name(options.signal) : SIGHUP;
     if (writer->signal == 0 || (options.signal != NULL && options.pid_file == NULL))
-        return command_fail(EXIT_USAGE,
-                            "--signal takes a name such as SIGUSR2, and needs --pid-file");
+        return command_fail(
+            EXIT_USAGE, "--signal must be a signal name such as SIGUSR2, and requires --pid-file");
     if (writer->path == NULL &&
         (writer->command != NULL || options.check != NULL || options.pid_file != NULL))
-        return command_fail(EXIT_USAGE, "name the FILE to write");
+        return command_fail(EXIT_USAGE,
+                            "COMMAND, --check and --pid-file require the FILE argument");
     if (writer->path != NULL && is_same_file(writer->path, writer->template_path))
-        return command_fail(EXIT_USAGE, "FILE would replace its own TEMPLATE");
+        return command_fail(EXIT_USAGE, "FILE and TEMPLATE must be different files");
     if (options.check != NULL && !g_shell_parse_argv(options.check, NULL, &writer->check, &error))
         return command_fail(EXIT_USAGE, "--check: %s", error->message);
     if (!read_template(writer, &error))
@@ -375,12 +380,11 @@ const struct command template_command = {
     .name = "template",
     .summary = "Keep a file up to date with the members of groups",
     .usage = "TEMPLATE [FILE] [OPTION...] [-- COMMAND...]",
-    .description =
-        "Rewrites FILE whenever the ready members of a group change, then runs COMMAND or\n"
-        "sends a signal. Without FILE, prints the text once. SIGHUP makes it read TEMPLATE\n"
-        "again. See docs/guides/discovery.md.\n\n"
-        "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
-        "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
+    .description = "Rewrites FILE whenever the ready members of a group change, then runs\n"
+                   "COMMAND or sends a signal. Without FILE, prints the text once. SIGHUP makes\n"
+                   "it read TEMPLATE again. See docs/guides/discovery.md.\n\n"
+                   "  echo '{{#group web}}server {{host}}:{{ports.http}}; {{/group}}' >web.in\n"
+                   "  brood template web.in /etc/nginx/web.conf --pid-file /run/nginx.pid",
     .arguments = {1, 2},
     .options = {template_options},
     .has_rest = true,

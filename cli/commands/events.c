@@ -101,7 +101,7 @@ static int run_events(const struct invocation *call)
     struct events events = {0};
     if (options.after != NULL) {
         if (!g_ascii_string_to_unsigned(options.after, 10, 0, G_MAXUINT64, &events.after, NULL))
-            return command_fail(EXIT_USAGE, "--after: '%s' is not an index", options.after);
+            return command_fail(EXIT_USAGE, "--after: invalid index '%s'", options.after);
         events.has_after = true;
     }
     events.line = g_string_new(NULL);

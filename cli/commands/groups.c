@@ -34,8 +34,9 @@ static int run_groups(const struct invocation *call)
     bool joins = call->count == 3 && strcmp(word, "join") == 0;
     bool leaves = call->count == 3 && strcmp(word, "leave") == 0;
     if (call->count > 1 && !joins && !leaves) {
-        return command_fail(EXIT_USAGE, "groups takes a group's name, 'join GROUP NAME' or "
-                                        "'leave GROUP NAME'");
+        return command_fail(
+            EXIT_USAGE,
+            "invalid arguments: expected a group name, 'join GROUP NAME' or 'leave GROUP NAME'");
     }
     if (joins || leaves)
         return change(call->api, joins ? "PUT" : "DELETE", call->arguments[1], call->arguments[2]);
@@ -51,10 +52,10 @@ const struct command groups_command = {
     .name = "groups",
     .summary = "List, join or leave groups",
     .usage = "[OPTION...] [GROUP | join GROUP NAME | leave GROUP NAME]",
-    .description =
-        "Lists the groups, or the members of GROUP and where they run. 'join' adds a child\n"
-        "to a group, and 'leave' undoes a join. Membership survives restarts and moves.\n\n"
-        "  brood groups web",
+    .description = "Lists the groups, or the members of GROUP and where they run. 'join' adds a\n"
+                   "child to a group, and 'leave' undoes a join. Membership survives restarts\n"
+                   "and moves.\n\n"
+                   "  brood groups web",
     .arguments = {0, 3},
     .run = run_groups,
 };

@@ -31,7 +31,8 @@ static int get_generations(struct api *api, struct resource *resource,
     if (!api_get(api, path, response)) return api_fail(response);
     const char *service = replica_service(newest(response));
     if (resource->service != NULL || service == NULL) return EXIT_DONE;
-    return command_fail(EXIT_CONFLICT, "'%s' is a replica; its service '%s' has the revisions",
+    return command_fail(EXIT_CONFLICT,
+                        "'%s' is a replica; use its service '%s' to see the revisions",
                         resource->name, service);
 }
 
@@ -42,7 +43,7 @@ static const cJSON *find_generation(const struct api_response *response,
     for (const cJSON *item = newest(response); item != NULL; item = item->next)
         if ((uint64_t)json_number(item, "generation") == number) return item;
     command_fail(EXIT_NOT_FOUND,
-                 "%s %" G_GUINT64_FORMAT " of '%s' is not kept; see brood history %s",
+                 "%s %" G_GUINT64_FORMAT " of '%s' not found; run 'brood history %s'",
                  resource->service != NULL ? "revision" : "generation", number, resource->name,
                  resource->name);
     return NULL;
@@ -51,7 +52,7 @@ static const cJSON *find_generation(const struct api_response *response,
 static bool parse_generation(const char *text, uint64_t *number)
 {
     if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL)) return true;
-    command_fail(EXIT_USAGE, "'%s' is not the number of a revision or generation", text);
+    command_fail(EXIT_USAGE, "invalid revision or generation number '%s'", text);
     return false;
 }
 
@@ -180,9 +181,9 @@ const struct command history_command = {
     .name = "history",
     .summary = "List the revisions of a service or child",
     .usage = "NAME [NUMBER]",
-    .description = "Lists the kept revisions of a service, or the generations of a child's spec,\n"
-                   "newest first; or prints one of them as a manifest. To return to one, use\n"
-                   "'brood rollback NAME --to NUMBER'.",
+    .description = "Lists the stored revisions of a service, or the generations of a child's\n"
+                   "spec, newest first; or prints one of them as a manifest. To return to one,\n"
+                   "use 'brood rollback NAME --to NUMBER'.",
     .arguments = {1, 2},
     .run = run_history,
 };
@@ -308,12 +309,11 @@ const struct command diff_command = {
     .name = "diff",
     .summary = "Compare manifests with the cluster, or two revisions",
     .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
-    .description =
-        "Shows what 'brood apply' would change, with old and new values; or how two\n"
-        "revisions of a service or child differ, by default the last two. -o markdown is\n"
-        "for a pull request.\n\n"
-        "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
-        "and higher after an error.",
+    .description = "Shows what 'brood apply' would change, with old and new values; or how two\n"
+                   "revisions of a service or child differ, by default the last two. -o markdown\n"
+                   "formats the result for a pull request.\n\n"
+                   "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
+                   "and higher after an error.",
     .arguments = {0, 3},
     .options = {manifest_set_options},
     .api = API_ON_DEMAND,

@@ -22,24 +22,25 @@ static struct {
 
 static const struct cli_option import_options[] = {
     {"running", 0, OPTION_FLAG(&options.running),
-     "Ask systemd for the named units, or for all running services"},
-    {"strict", 0, OPTION_FLAG(&options.strict), "Fail if anything is lost"},
+     "Read the named units, or all running services, from systemd"},
+    {"strict", 0, OPTION_FLAG(&options.strict), "Fail if any setting is lost in the conversion"},
     {"check", 0, OPTION_FLAG(&options.check),
      "Start and stop each child once under another name, where that is safe"},
-    {"report", 0, OPTION_TEXT(&options.report, "FILE"), "Also write the losses as JSON"},
+    {"report", 0, OPTION_TEXT(&options.report, "FILE"),
+     "Also write the list of lost settings to FILE as JSON"},
     {"defaults", 0, OPTION_FLAG(&chosen.defaults),
-     "Also keep the source's minor defaults, such as its limit of starts"},
+     "Also keep the source's minor defaults, such as its start rate limit"},
     {"permanent", 0, OPTION_FLAG(&chosen.permanent),
-     "Make daemons permanent that their supervisor does not restart"},
+     "Make daemons permanent even if their former supervisor does not restart them"},
     {"all", 0, OPTION_FLAG(&chosen.all),
-     "Also import services that their supervisor does not start"},
+     "Also import services that their former supervisor does not start"},
     {"format", 0, OPTION_TEXT(&chosen.format, "NAME"),
      "systemd, crontab, cron.d, supervisord, procfile, honcho, runit, s6, daemontools, pm2, "
      "compose"},
     {"name", 0, OPTION_TEXT(&chosen.name, "NAME"),
      "Name of the unit or service directory, or a crontab's owner (default: from its path)"},
     {"env", 'e', OPTION_TEXTS(&chosen.env, "NAME[=VALUE]"),
-     "A variable that the former supervisor had (repeatable)"},
+     "Environment variable of the former supervisor (repeatable)"},
     {"require", 0, OPTION_TEXTS(&chosen.require, "CONSTRAINT"),
      "Placement constraint for every child (repeatable)"},
     {"profile", 0, OPTION_TEXTS(&chosen.profile, "NAME"),
@@ -47,7 +48,7 @@ static const struct cli_option import_options[] = {
     {"formation", 0, OPTION_TEXT(&chosen.formation, "LIST"),
      "Procfile: processes of each type, such as all=1,web=2"},
     {"evaluate", 0, OPTION_FLAG(&options.evaluate),
-     "pm2: run an ecosystem file that is a program, with node"},
+     "pm2: run a JavaScript ecosystem file with node"},
     {"docker", 0, OPTION_FLAG(&chosen.docker), "compose: wrap each service in docker run"},
     {"healthchecks", 0, OPTION_FLAG(&chosen.healthchecks),
      "compose: restart a child whose healthcheck fails"},
@@ -205,12 +206,13 @@ static bool may_run_here(const struct draft *child)
 /* Why a trial could do harm; NULL: no reason is known. `response` has the child of its name. */
 static const char *reason_not_to_try(const struct draft *child, const struct api_response *response)
 {
-    if (child->is_job) return "it is a job, and would do its work";
+    if (child->is_job) return "it is a job, and a test run would have side effects";
     bool is_stopped = json_is(response->json, "state", "stopped") ||
                       (json_is(response->json, "desired", "stopped") && /* a service */
                        json_member(response->json, "state") == NULL);
-    if (response->status != 404 && !is_stopped) return "the cluster has a child of this name";
-    return may_run_here(child) ? "it or its supervisor runs on this machine; stop that first"
+    if (response->status != 404 && !is_stopped)
+        return "a child with this name already exists in the cluster";
+    return may_run_here(child) ? "it or its supervisor is running on this machine; stop it first"
                                : NULL;
 }
 
@@ -264,21 +266,22 @@ static bool try_child(struct api *api, const struct draft *child)
     bool has_readiness = ready && wait_has_readiness(response.json);
     if (!ready) wrong = interrupted ? "interrupted" : response.error;
     else if (!json_is(response.json, "state", "running"))
-        wrong = "it exited by itself: is it a job, or does it go into the background?";
+        wrong =
+            "the process exited unexpectedly; it may be a job, or it may fork into the background";
     else if (!end(api, name, WAIT_STOPPED, stop_ms, &response)) wrong = response.error;
     else if (json_string(response.json, "failure") != NULL)
         wrong = json_string(response.json, "reason");
     bool good = wrong == NULL;
     if (good) {
         fprintf(stderr, "checked: %s: %s %d ms, stopped after %d ms\n", child->name,
-                has_readiness ? "ready after"
-                              : "without a 'ready' check, and only seen to stay alive for",
+                has_readiness ? "ready after" : "no 'ready' check; stayed alive for",
                 (int)(ready_ms - begun_ms), (int)(monotonic_ms() - ready_ms));
     } else {
         fprintf(stderr, "failed: %s: %s\n", child->name, wrong);
     }
     if (end(api, name, WAIT_REMOVED, stop_ms, &response) || response.status == 404) return good;
-    fprintf(stderr, "failed: %s: %s may be left over: %s\n", child->name, name, response.error);
+    fprintf(stderr, "failed: %s: cannot remove test child %s: %s\n", child->name, name,
+            response.error);
     return false;
 }
 
@@ -333,7 +336,7 @@ static bool read_running(struct import *import, char **named, GError **error)
     for (char **unit = units; unit != NULL && *unit != NULL; unit++) {
         const char *const show[] = {"systemctl", "show", "--all", "--", *unit, NULL};
         if (strpbrk(*unit, "*?[") != NULL)
-            return error_set(error, ERROR_INVALID, "name units, not patterns");
+            return error_set(error, ERROR_INVALID, "--running requires unit names, not patterns");
         g_autofree char *shown = import_output_of(show, error);
         if (shown == NULL) return false;
         import_running(import, shown);
@@ -370,14 +373,15 @@ static int convert(struct import *import, char **arguments)
     if (import->error != NULL) return command_fail(EXIT_USAGE, "%s", import->error);
     fputs(import_losses_text(import), stderr);
     if (options.report != NULL && !write_report(import))
-        return command_fail(EXIT_FAILED, "write '%s': %s", options.report, g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot write '%s': %s", options.report,
+                            g_strerror(errno));
     enum loss_kind worst = import_worst_loss(import);
     if (import->children->len == 0) return command_fail(EXIT_FAILED, "nothing was imported");
     if (options.strict && worst < LOSS_NOTE)
-        return command_fail(EXIT_FAILED, "something would be lost, and --strict was given");
+        return command_fail(EXIT_FAILED, "some settings would be lost, and --strict was given");
     int exit_code = options.check ? import_check(import) : EXIT_DONE;
     if (!print_manifests(import))
-        return command_fail(EXIT_FAILED, "write the manifest: %s", g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot write the manifest: %s", g_strerror(errno));
     return exit_code == EXIT_DONE && worst == LOSS_REFUSED ? EXIT_FAILED : exit_code;
 }
 
@@ -397,12 +401,11 @@ const struct command import_command = {
     .name = "import",
     .summary = "Convert systemd units, compose files and others to manifests",
     .usage = "[OPTION...] FILE|DIRECTORY|UNIT...",
-    .description =
-        "Prints a manifest for systemd services and timers, crontabs, supervisord.conf, a\n"
-        "Procfile, runit or s6 directories, a pm2 file or a compose file: in YAML, or in\n"
-        "JSON with -o json.\n"
-        "What would behave differently goes to standard error, worst first.\n\n"
-        "  brood import redis-server.service >redis.yaml",
+    .description = "Prints a manifest for systemd services and timers, crontabs,\n"
+                   "supervisord.conf, a Procfile, runit or s6 directories, a pm2 file or a\n"
+                   "compose file: in YAML, or in JSON with -o json. Differences in behaviour are\n"
+                   "printed to standard error, most serious first.\n\n"
+                   "  brood import redis-server.service >redis.yaml",
     .arguments = {0, UNLIMITED},
     .options = {import_options},
     .api = API_ON_DEMAND,

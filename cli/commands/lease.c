@@ -55,8 +55,8 @@ static int fail_pending(const Brood__Cluster *cluster)
 {
     g_autofree char *nodes = pending_text(cluster);
     if (cluster->n_lease_pending == 0) {
-        return command_fail(EXIT_TIMED_OUT, "the change is stored, but the lease terms are still "
-                                            "changing; see brood status");
+        return command_fail(EXIT_TIMED_OUT, "the change is stored, but the new lease settings are "
+                                            "not in effect yet; run 'brood status'");
     }
     return command_fail(EXIT_TIMED_OUT,
                         "the change is stored, but these nodes have not applied it and may still "
@@ -89,7 +89,7 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
 static const struct cli_option set_options[] = {
     {"lease", 0, OPTION_DURATION(&options.lease_ms), "Node lease duration, from 2s to 5m"},
     {"max-outage", 0, OPTION_DURATION(&options.max_outage_ms),
-     "How long children survive an outage of the servers, up to 7d; 0 turns witnesses off"},
+     "How long children survive an outage of the servers, up to 7d; 0 disables witnesses"},
     {0},
 };
 
@@ -104,14 +104,14 @@ static int run_cluster_set(const struct invocation *call)
 {
     Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
     if (options.lease_ms < 0 && options.max_outage_ms < 0)
-        return command_fail(EXIT_USAGE, "give --lease or --max-outage");
+        return command_fail(EXIT_USAGE, "--lease or --max-outage is required");
     if (options.lease_ms >= 0 &&
         (options.lease_ms < LIMIT_LEASE_MIN_MS || options.lease_ms > LIMIT_LEASE_MAX_MS)) {
         return command_fail(EXIT_USAGE, "--lease must be between %ds and %dm",
                             LIMIT_LEASE_MIN_MS / 1000, LIMIT_LEASE_MAX_MS / MINUTE_MS);
     }
     if (options.max_outage_ms > LIMIT_OUTAGE_MAX_MS)
-        return command_fail(EXIT_USAGE, "--max-outage must be at most %dd",
+        return command_fail(EXIT_USAGE, "--max-outage must not exceed %dd",
                             LIMIT_OUTAGE_MAX_MS / DAY_MS);
     if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
     if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
@@ -120,10 +120,11 @@ static int run_cluster_set(const struct invocation *call)
 
 const struct command cluster_set_command = {
     .name = "cluster set",
-    .summary = "Change the lease or the longest outage",
+    .summary = "Change the lease duration or the maximum outage",
     .usage = "[--lease DURATION] [--max-outage DURATION] [OPTION...]",
     .description = "Changes the lease settings of a running cluster, and waits until every live\n"
-                   "node has applied them. Otherwise it names the nodes and exits with 7.\n\n"
+                   "node has applied them. On timeout, it lists the nodes that have not, and\n"
+                   "exits with code 7.\n\n"
                    "  brood cluster set --lease 20s",
     .options = {set_options, wait_options},
     .run = run_cluster_set,
@@ -154,11 +155,12 @@ static int run_maintenance(const struct invocation *call)
     const char *verb = call->count > 0 ? call->arguments[0] : NULL;
     bool on = g_strcmp0(verb, "on") == 0;
     if (verb != NULL && !on && strcmp(verb, "off") != 0)
-        return command_fail(EXIT_USAGE, "maintenance '%s': on or off is expected", verb);
+        return command_fail(EXIT_USAGE, "unknown subcommand 'maintenance %s': expected on or off",
+                            verb);
     if (on && options.maintenance_ms <= 0)
-        return command_fail(EXIT_USAGE, "maintenance on needs a duration, such as --for 30m");
+        return command_fail(EXIT_USAGE, "'maintenance on' requires a duration, such as --for 30m");
     if (on && options.maintenance_ms > LIMIT_MAINTENANCE_MS)
-        return command_fail(EXIT_USAGE, "--for must be at most %dh",
+        return command_fail(EXIT_USAGE, "--for must not exceed %dh",
                             LIMIT_MAINTENANCE_MS / HOUR_MS);
     if (!on && options.maintenance_ms >= 0)
         return command_fail(EXIT_USAGE, "--for applies only to 'maintenance on'");
@@ -176,12 +178,12 @@ const struct command maintenance_command = {
     .name = "maintenance",
     .summary = "Suspend fencing and failover for planned network work",
     .usage = "[on --for DURATION | off] [OPTION...]",
-    .description =
-        "During a maintenance window, a node that is cut off keeps its children, and the\n"
-        "children of a node that fails are not moved. The window ends by itself. 'on' and\n"
-        "'off' wait until every live node has applied the change; otherwise they name the\n"
-        "nodes and exit with 7. Without an argument, shows the current state.\n\n"
-        "  brood maintenance on --for 30m",
+    .description = "During a maintenance window, a node that is cut off keeps its children, and\n"
+                   "the children of a node that fails are not moved. The window expires\n"
+                   "automatically. 'on' and 'off' wait until every live node has applied the\n"
+                   "change. On timeout, they list the nodes that have not, and exit with code 7.\n"
+                   "Without an argument, shows the current state.\n\n"
+                   "  brood maintenance on --for 30m",
     .arguments = {0, 1},
     .options = {maintenance_options, wait_options},
     .run = run_maintenance,

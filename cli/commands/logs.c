@@ -19,7 +19,7 @@ static const struct cli_option logs_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow),
      "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
-     "Number of most recent lines to show, of each replica (default: 100; with --run, all)"},
+     "Number of most recent lines to show per replica (default: 100; with --run, all)"},
     {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
@@ -141,7 +141,8 @@ static void mention_earlier_run(struct api *api, const char *name)
     if (api_get(api, path, &response)) {
         const cJSON *event = find_earlier_run(json_member(response.json, "items"), "node");
         if (event != NULL) {
-            fprintf(stderr, "brood: before this it ran on %s: brood logs %s --epoch %.0f\n",
+            fprintf(stderr,
+                    "brood: earlier output is on node %s; run 'brood logs %s --epoch %.0f'\n",
                     json_string(event, "node"), name, json_number(event, "epoch"));
         }
     }
@@ -191,11 +192,10 @@ static int print_child(struct api *api, const struct resource *child, const char
 static int print_service(struct api *api, const struct resource *service, const char *query)
 {
     if (options.previous || options.epoch != ANY_EPOCH || options.run != ANY_RUN) {
-        return command_fail(
-            EXIT_USAGE,
-            "--previous, --epoch and --run need the name of one replica; see brood ps "
-            "--service %s",
-            service->name);
+        return command_fail(EXIT_USAGE,
+                            "--previous, --epoch and --run require the name of one replica; run "
+                            "'brood ps --service %s'",
+                            service->name);
     }
     return options.follow ? service_logs_follow(api, service, query, options.tail)
                           : service_logs_print(api, service, query, options.tail);
@@ -204,9 +204,10 @@ static int print_service(struct api *api, const struct resource *service, const 
 static int run_logs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_JSON)
-        return command_fail(EXIT_USAGE, "output is printed as it was written; for JSON use jq -R");
+        return command_fail(
+            EXIT_USAGE, "'brood logs' does not support -o json; pipe the output through 'jq -R'");
     if (options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN) > 1)
-        return command_fail(EXIT_USAGE, "give only one of --previous, --epoch and --run");
+        return command_fail(EXIT_USAGE, "--previous, --epoch and --run cannot be used together");
     if (options.tail == TAIL_NOT_GIVEN) options.tail = options.run != ANY_RUN ? LOG_TAIL_ALL : 100;
     /* Output can be read while the cluster has no leader. */
     resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};

@@ -115,7 +115,8 @@ static void write_command(const struct command *command)
         g_string_append(page, ".SH CLIENT OPTIONS\n");
         add_options(global_option_table);
     }
-    g_string_append(page, ".SH SEE ALSO\n\\fBbrood\\fR(1), which has the exit codes\n");
+    g_string_append(page, ".SH SEE ALSO\n"
+                          "\\fBbrood\\fR(1), which lists the exit codes\n");
 }
 
 static void add_exit_codes(void)
@@ -136,7 +137,7 @@ static void add_exit_codes(void)
 /* brood(1): all commands. */
 static void write_overview(void)
 {
-    begin("brood", "a distributed supervisor: processes with names, kept running");
+    begin("brood", "a distributed supervisor that keeps named processes running");
     g_string_append(page, "\\fBbrood\\fR [OPTION...] COMMAND [ARGUMENT...]\n"
                           ".SH COMMANDS\n"
                           "Each command has its own page; \\-\\-help prints the same text.\n");

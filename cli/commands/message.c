@@ -25,7 +25,8 @@ static char *read_message(const char *given)
     GString *text = read_standard_input(LIMIT_MESSAGE_BYTES);
     if (text->len <= LIMIT_MESSAGE_BYTES) return g_string_free(text, FALSE);
     g_string_free(text, TRUE);
-    command_fail(EXIT_FAILED, "the message is larger than %u bytes", (unsigned)LIMIT_MESSAGE_BYTES);
+    command_fail(EXIT_FAILED, "the message exceeds the limit of %u bytes",
+                 (unsigned)LIMIT_MESSAGE_BYTES);
     return NULL;
 }
 
@@ -54,7 +55,7 @@ static const struct column member_columns[] = {
 static void print_published(const struct api_response *response, const char *group)
 {
     const cJSON *failure = NULL;
-    printf("%s: sent to %.0f\n", group, json_number(response->json, "count"));
+    printf("%s: sent to %.0f member(s)\n", group, json_number(response->json, "count"));
     cJSON_ArrayForEach(failure, json_member(response->json, "failed"))
     {
         g_autofree char *detail = text_for_terminal(json_string(failure, "detail"));

@@ -28,7 +28,7 @@ static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers
     for (char **at = pairs; at != NULL && *at != NULL; at++) {
         char *equals = strchr(*at, '='), *end = NULL;
         if (equals == NULL || equals == *at) {
-            command_fail(EXIT_USAGE, "'%s' is not of the form KEY=VALUE", *at);
+            command_fail(EXIT_USAGE, "invalid value '%s': expected KEY=VALUE", *at);
             return false;
         }
         g_autofree char *key = g_strndup(*at, (gsize)(equals - *at));
@@ -38,7 +38,7 @@ static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers
         }
         long number = strtol(equals + 1, &end, 10);
         if (equals[1] == '\0' || *end != '\0') {
-            command_fail(EXIT_USAGE, "'%s' has no number", *at);
+            command_fail(EXIT_USAGE, "invalid port '%s': expected LABEL=NUMBER", *at);
             return false;
         }
         cJSON_AddNumberToObject(object, key, (double)number);

@@ -69,7 +69,7 @@ static int show_due_times(const char *expression, uint64_t every_ms, const char 
         g_autoptr(GDateTime) after = g_date_time_new_from_iso8601(options.after, NULL);
         if (after == NULL || g_date_time_to_unix(after) < 0)
             return command_fail(EXIT_USAGE,
-                                "--after: '%s' is not a time since 1970 such as "
+                                "--after: invalid time '%s': expected a time after 1970, such as "
                                 "2027-03-27T12:00:00Z or 2027-03-27T13:00:00+01:00",
                                 options.after);
         due_ms = (uint64_t)g_date_time_to_unix(after) * 1000 +
@@ -90,7 +90,8 @@ static int show_due_times(const char *expression, uint64_t every_ms, const char 
 static int show_due_times_of_job(const char *name)
 {
     if (options.time_zone != NULL)
-        return command_fail(EXIT_USAGE, "--time-zone is for an expression; a job has its own");
+        return command_fail(EXIT_USAGE, "--time-zone can only be used with a cron expression; a "
+                                        "job uses the time zone in its spec");
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;

@@ -63,9 +63,8 @@ const struct command nodes_command = {
     .name = "nodes",
     .summary = "List the nodes",
     .usage = "[OPTION...]",
-    .description =
-        "Lists the nodes, problems first. MEMORY is the sum of the children's memory limits,\n"
-        "and what the node has for them.",
+    .description = "Lists the nodes, problems first. MEMORY shows the sum of the children's\n"
+                   "memory limits and the node's memory capacity.",
     .run = run_nodes,
 };
 
@@ -103,7 +102,7 @@ static void name_bound(const cJSON *children, const char *node)
     cJSON_ArrayForEach(child, children)
     {
         if (is_left_with_data(child))
-            fprintf(stderr, "%s is bound to its data on %s: it is stopped, and not moved\n",
+            fprintf(stderr, "%s is bound to its data on %s: it is stopped instead of moved\n",
                     name_of(child), node);
     }
 }
@@ -124,7 +123,7 @@ static int name_unplaced(struct api *api, const cJSON *moved)
         if (wait_child(api, name, &wait, &response)) continue;
         if (response.exit_code == EXIT_NOT_PLACED ||
             (is_left_with_data(response.json) && json_is(response.json, "state", "backoff"))) {
-            exit_code = command_fail(EXIT_NOT_PLACED, "%s runs nowhere now: %s", name,
+            exit_code = command_fail(EXIT_NOT_PLACED, "%s is not running on any node: %s", name,
                                      json_string(response.json, "reason"));
         }
     }
@@ -164,10 +163,10 @@ static int run_drain(const struct invocation *call)
     fflush(stdout);
     if (options.no_wait) return EXIT_DONE;
     int exit_code = name_unplaced(api, pages_items(&children));
-    if (jobs.were_stopped) return command_fail(EXIT_FAILED, "the drain has stopped a running job");
+    if (jobs.were_stopped) return command_fail(EXIT_FAILED, "the drain stopped a running job");
     if (jobs.are_unknown && has_job(pages_items(&children)))
-        return command_fail(EXIT_FAILED, "the events of the drain cannot be read, so it may have "
-                                         "stopped a job; see 'brood status'");
+        return command_fail(EXIT_FAILED, "cannot read the events of the drain, which may have "
+                                         "stopped a job; run 'brood status'");
     return exit_code;
 }
 
@@ -175,13 +174,13 @@ const struct command drain_command = {
     .name = "drain",
     .summary = "Move all children off a node",
     .usage = "NODE [OPTION...]",
-    .description =
-        "Moves all children off a node and places none there until 'brood undrain'.\n"
-        "The replicas of a service move only as fast as its availability budget allows.\n"
-        "A child that is bound to its data is stopped, and starts again after 'brood undrain'.\n"
-        "A running job is left to finish, until the deadline.\n"
-        "Exits with 1 if it has stopped a job, with 5 if a child fits on no other node, and\n"
-        "with 4 if a replica waits for a peer that has failed. The drain stays in force.",
+    .description = "Moves all children off a node and places none there until 'brood undrain'.\n"
+                   "The replicas of a service move only as fast as its availability budget\n"
+                   "allows. A child that is bound to its data is stopped, and starts again after\n"
+                   "'brood undrain'. A running job may finish, unless the deadline expires\n"
+                   "first. Exits with code 1 if the drain stopped a job, 5 if a child cannot be\n"
+                   "placed on another node, and 4 if a replica is waiting for a failed replica.\n"
+                   "In each case the drain remains in effect.",
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,
@@ -195,7 +194,8 @@ static int run_undrain(const struct invocation *call)
     if (api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response)) {
         print_node(call->arguments[0], &response);
         if (global_options.output == OUTPUT_TABLE)
-            puts("What was moved away stays where it is now; brood rebalance evens the nodes out.");
+            puts(
+                "Children that were moved do not move back; run 'brood rebalance' to spread them.");
     } else {
         exit_code = api_fail(&response);
     }
@@ -236,7 +236,8 @@ const struct command nodes_remove_command = {
 /* ------------------------------------------------------------------ confirm-dead */
 
 static const struct cli_option confirm_dead_options[] = {
-    {"reason", 0, OPTION_TEXT(&options.reason, "TEXT"), "How you know; recorded in the event"},
+    {"reason", 0, OPTION_TEXT(&options.reason, "TEXT"),
+     "How you verified that the node is dead; recorded in the event"},
     {0},
 };
 
@@ -259,12 +260,11 @@ static int run_nodes_confirm_dead(const struct invocation *call)
 
 const struct command nodes_confirm_dead_command = {
     .name = "nodes confirm-dead",
-    .summary = "Confirm that nothing runs on a silent node",
+    .summary = "Confirm that nothing runs on an unreachable node",
     .usage = "NODE [OPTION...]",
-    .description =
-        "Declares that no child is running on a silent or lost node, so that its children\n"
-        "start elsewhere at once. Check first that the machine is off: if you are wrong,\n"
-        "a name may run twice.",
+    .description = "Declares that no child is running on an unreachable or lost node, so that\n"
+                   "its children start elsewhere at once. Check first that the machine is off:\n"
+                   "if you are wrong, a name may run twice.",
     .arguments = {1, 1},
     .options = {confirm_dead_options},
     .run = run_nodes_confirm_dead,
@@ -274,9 +274,9 @@ const struct command nodes_confirm_dead_command = {
 
 static const struct cli_option set_options[] = {
     {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
-     "A label (repeatable); together they replace all that it has"},
+     "Node label (repeatable); replaces all existing labels"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
-     "Its share of children, relative to other nodes"},
+     "The node's share of children, relative to other nodes"},
     {0},
 };
 
@@ -297,10 +297,11 @@ static char *patch_of_options(void)
 static int run_nodes_set(const struct invocation *call)
 {
     if (options.labels == NULL && options.weight == NO_WEIGHT)
-        return command_fail(EXIT_USAGE, "give --label or --weight");
+        return command_fail(EXIT_USAGE, "--label or --weight is required");
     for (char **label = options.labels; label != NULL && *label != NULL; label++)
         if (strchr(*label, '=') == NULL)
-            return command_fail(EXIT_USAGE, "--label: '%s' is not of the form KEY=VALUE", *label);
+            return command_fail(EXIT_USAGE, "--label: invalid label '%s': expected KEY=VALUE",
+                                *label);
     g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
     g_autofree char *body = patch_of_options();
     g_auto(api_response) response = {0};
@@ -315,9 +316,8 @@ const struct command nodes_set_command = {
     .name = "nodes set",
     .summary = "Change the labels or the weight of a node",
     .usage = "NODE [--label KEY=VALUE]... [--weight N]",
-    .description =
-        "Changes the labels or the weight of a node. In a cluster with tokens, the agent's\n"
-        "own labels and weight count only when the node first registers.",
+    .description = "Changes the labels or the weight of a node. In a cluster with tokens, the\n"
+                   "agent's own labels and weight are used only when the node first registers.",
     .arguments = {1, 1},
     .options = {set_options},
     .run = run_nodes_set,
@@ -344,9 +344,10 @@ static int run_cordon(const struct invocation *call)
 
 const struct command cordon_command = {
     .name = "cordon",
-    .summary = "Place no more children on a node",
+    .summary = "Stop placing children on a node",
     .usage = "NODE",
-    .description = "Makes a node ineligible until 'brood uncordon'. What runs there keeps running.",
+    .description = "Stops placing new children on a node until 'brood uncordon'. Children that\n"
+                   "are already on the node keep running.",
     .arguments = {1, 1},
     .run = run_cordon,
 };
@@ -360,8 +361,8 @@ const struct command uncordon_command = {
     .name = "uncordon",
     .summary = "Place children on a node again",
     .usage = "NODE",
-    .description = "Makes a node eligible again, also one that was set aside after failures.\n"
-                   "A drain stays in force until 'brood undrain'.",
+    .description = "Allows children to be placed on a node again, even if it was made ineligible\n"
+                   "after repeated failures. A drain remains in effect until 'brood undrain'.",
     .arguments = {1, 1},
     .run = run_uncordon,
 };
@@ -371,7 +372,7 @@ const struct command uncordon_command = {
 static const struct cli_option rebalance_options[] = {
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the moves without making them"},
     {"policy", 0, OPTION_TEXT(&options.policy, "POLICY"),
-     "Only set when the cluster rebalances: on_request (default) or on_join"},
+     "Set the rebalance policy instead of rebalancing: on_request (default) or on_join"},
     {0},
 };
 
@@ -386,8 +387,9 @@ static void print_moves(const cJSON *plan)
 {
     const cJSON *moves = json_member(plan, "moves");
     if (cJSON_GetArraySize(moves) == 0) {
-        puts(json_true(plan, "complete") ? "the nodes are even: nothing is to be moved"
-                                         : "no move so far; a rebalance examines more children");
+        puts(json_true(plan, "complete")
+                 ? "the nodes are balanced; nothing to move"
+                 : "no moves found so far; not all children have been examined yet");
         return;
     }
     show_table(columns_table(move_columns, moves));
@@ -414,7 +416,7 @@ static int run_rebalance(const struct invocation *call)
     int exit_code = EXIT_DONE;
     if (options.policy != NULL && strcmp(options.policy, "on_join") != 0 &&
         strcmp(options.policy, "on_request") != 0) {
-        return command_fail(EXIT_USAGE, "--policy takes on_request or on_join");
+        return command_fail(EXIT_USAGE, "--policy must be on_request or on_join");
     }
     g_autofree char *body =
         options.policy == NULL ? NULL : g_strdup_printf("{\"rebalance\":\"%s\"}", options.policy);

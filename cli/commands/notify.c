@@ -74,13 +74,14 @@ static bool load_state(struct follower *follower, struct api_response *response)
                 response, g_strdup_printf("the name '%s' is in use; choose another with --state",
                                           follower->state_name));
         if (!notifier_restore(follower->notifier, json_member(response->json, "meta")))
-            g_warning("a part of '%s' is not understood; messages may be repeated",
+            g_warning("cannot parse part of the state in '%s'; messages may be repeated",
                       follower->state_name);
     } else if (!json_is(response->json, "code", "not_found")) {
         return false;
     }
     follower->loaded = true;
-    g_message("following problems; the state is in the name '%s'", follower->state_name);
+    g_message("watching for problems; the state is stored in the registered name '%s'",
+              follower->state_name);
     return true;
 }
 
@@ -102,7 +103,7 @@ static void store_state(struct follower *follower)
         follower->refresh_at_ms = monotonic_ms() + REFRESH_MS;
         g_clear_pointer(&follower->store_error, g_free);
     } else if (follower->store_error == NULL) {
-        follower->store_error = g_strdup_printf("cannot store what was reported in '%s': %s",
+        follower->store_error = g_strdup_printf("cannot store the notification state in '%s': %s",
                                                 follower->state_name, response.error);
         g_warning("%s", follower->store_error);
     }
@@ -127,7 +128,7 @@ static void add_read_failure(cJSON *problems, const struct api_response *respons
     } else {
         notifier_add_own_problem(problems, "notifier/read", "notifier_cannot_read", response->error,
                                  "Check the token and the options of brood notify. No other "
-                                 "problem is reported until then.");
+                                 "problem is reported until this is fixed.");
     }
 }
 
@@ -146,7 +147,7 @@ static bool observe(struct follower *follower)
         notifier_add_own_problem(problems, "notifier/store", "notifier_cannot_store",
                                  follower->store_error,
                                  "Check the token of brood notify. After a restart it will repeat "
-                                 "messages, and miss the end of problems.");
+                                 "messages, and will not report some problems as resolved.");
     }
     follower->is_blind = !complete;
     notifier_observe(follower->notifier, problems,
@@ -165,7 +166,7 @@ static bool deliver_next(struct follower *follower)
     notifier_delivered(follower->notifier, succeeded, (uint64_t)monotonic_ms());
     const char *title = json_string(message, "title");
     if (succeeded) g_message("sent \"%s\"", title);
-    else g_warning("could not send \"%s\", and will try again: %s", title, error->message);
+    else g_warning("cannot send \"%s\": %s; retrying", title, error->message);
     return succeeded;
 }
 
@@ -195,7 +196,7 @@ static struct delivery *open_delivery(const struct invocation *call, GError **er
     if (options.webhook_file == NULL) url = g_strdup(g_getenv(URL_VARIABLE));
     if (has_command || (options.webhook_file == NULL && url == NULL)) {
         error_set(error, ERROR_INVALID,
-                  "give either a COMMAND, or a URL in --webhook-file or $" URL_VARIABLE);
+                  "specify either a COMMAND or a webhook URL, in --webhook-file or $" URL_VARIABLE);
         return NULL;
     }
     if (url == NULL && !g_file_get_contents(options.webhook_file, &url, NULL, error)) return NULL;
@@ -216,7 +217,8 @@ static int run_notify(const struct invocation *call)
     g_autofree char *name =
         options.state != NULL ? g_strdup(options.state) : g_strconcat(child, "-state", NULL);
     if (!name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "--state: %s", fault.detail);
-    if (options.timeout_ms == 0) return command_fail(EXIT_USAGE, "--timeout must be above 0");
+    if (options.timeout_ms == 0)
+        return command_fail(EXIT_USAGE, "--timeout must be greater than 0");
     g_autofree char *path = api_path("/v1/names/", name, "");
     struct follower follower = {.api = call->api,
                                 .delivery = open_delivery(call, &error),
@@ -241,10 +243,11 @@ const struct command notify_command = {
     .summary = "Report problems to a webhook or a program",
     .usage = "[OPTION...] [-- COMMAND...]",
     .description =
-        "Sends one message when a problem begins and one when it ends, until it is stopped.\n"
-        "COMMAND gets each message as JSON on its standard input, and in BROOD_NOTIFY_*\n"
-        "variables. Without COMMAND, the message is posted to the webhook. Run this as a\n"
-        "child, so that the cluster has one. See docs/guides/monitoring.md.\n\n"
+        "Sends one message when a problem begins and one when it ends, until it is\n"
+        "stopped. COMMAND gets each message as JSON on its standard input, and in\n"
+        "BROOD_NOTIFY_* variables. Without COMMAND, the message is posted to the\n"
+        "webhook. Run this command as a child, so that the cluster keeps one instance\n"
+        "running. See docs/guides/monitoring.md.\n\n"
         "  brood notify --state chat-state --webhook-file /etc/brood/chat-url\n"
         "  brood notify --state log-state -- sh -c 'logger -t brood \"$BROOD_NOTIFY_TITLE\"'",
     .options = {notify_options},

@@ -11,7 +11,7 @@ static struct {
 
 static const struct cli_option rollback_options[] = {
     {"to", 0, OPTION_TEXT(&options.to, "REVISION|DEPLOYMENT"),
-     "What to return to: a revision of NAME, or a deployment of --owner or --supervisor"},
+     "Rollback target: a revision of NAME, or a deployment of --owner or --supervisor"},
     {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Roll back the manifests of this owner"},
     {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"),
      "Roll back the manifest of this supervisor"},
@@ -24,7 +24,7 @@ static int roll_back_name(struct api *api, const char *name, cJSON *body)
     if (options.to != NULL) {
         if (!g_ascii_string_to_unsigned(options.to, 10, 1, G_MAXINT64, &revision, NULL)) {
             return command_fail(EXIT_USAGE,
-                                "--to: '%s' is not a revision's number; see brood history %s",
+                                "--to: invalid revision number '%s'; run 'brood history %s'",
                                 options.to, name);
         }
         cJSON_AddNumberToObject(body, "revision", (double)revision);
@@ -69,7 +69,7 @@ static int roll_back_deployments(const struct invocation *call, const cJSON *bod
 static int roll_back_release(struct api *api, const cJSON *body)
 {
     if (options.to != NULL && !is_deployment_id(options.to)) {
-        return command_fail(EXIT_USAGE, "--to: '%s' is not a deployment; see brood deployments",
+        return command_fail(EXIT_USAGE, "--to: invalid deployment id '%s'; run 'brood deployments'",
                             options.to);
     }
     const struct api_filter filters[] = {
@@ -111,8 +111,9 @@ const struct command rollback_command = {
         "given by --to. The number of replicas and newer secrets are kept.\n\n"
         "  brood rollback web\n"
         "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"
-        "A deployment is undone, whether it is under way or has ended. --owner and\n"
-        "--supervisor undo their latest release, or with --to all releases after that one.\n\n"
+        "A deployment is undone, whether it is in progress or has finished. --owner\n"
+        "and --supervisor undo their latest release, or with --to all releases after\n"
+        "that one.\n\n"
         "  brood rollback d-46\n"
         "  brood rollback --owner git:shop --to d-31",
     .arguments = {0, UNLIMITED},

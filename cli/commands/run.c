@@ -22,7 +22,7 @@ static const struct cli_option run_options[] = {
      "Wait until the child is ready (default); for a job or with --wait=completed, until it exits"},
     {"attach", 'a', OPTION_FLAG(&options.attach),
      "Run it as a job: print its output, and exit with its exit code"},
-    {"follow", 'f', OPTION_FLAG(&options.attach), "The same as --attach"},
+    {"follow", 'f', OPTION_FLAG(&options.attach), "Same as --attach"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the spec is accepted"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
      "Maximum time to wait (default: 30s, plus the child's stop and startup time; no limit for a "
@@ -138,7 +138,7 @@ static void warn_of_lost_schedule(struct api *api, const char *name,
         if ((uint64_t)json_number(item, "generation") == previous &&
             has_schedule(json_member(item, "spec")) && has_updated(api, name, written->index))
             fprintf(stderr,
-                    "warning: this has removed the schedule of %s; 'brood rollback %s --to "
+                    "warning: this command removed the schedule of %s; 'brood rollback %s --to "
                     "%" G_GUINT64_FORMAT "' restores it, and 'brood trigger' runs a scheduled job "
                     "now\n",
                     name, name, previous);
@@ -222,8 +222,8 @@ static int run(const struct invocation *call)
         cJSON_AddStringToObject(spec, "restart", "temporary");
     bool is_job = json_string(spec, "restart") != NULL && !json_is(spec, "restart", "permanent");
     if (to_its_end && (!is_job || options.no_wait)) {
-        return command_fail(EXIT_USAGE, "--attach and --wait=completed wait for the end of a job: "
-                                        "leave out --restart permanent and --no-wait");
+        return command_fail(EXIT_USAGE, "--attach and --wait=completed wait for a job to exit, and "
+                                        "cannot be used with --restart permanent or --no-wait");
     }
     to_its_end = to_its_end || (is_job && options.wait == UNTIL_DEFAULT);
     return run_child(call->api, spec, to_its_end);
@@ -234,13 +234,14 @@ const struct command run_command = {
     .summary = "Run a command as a supervised child",
     .usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
     .description =
-        "Creates or updates a child and waits until it is running. A child that has exited\n"
-        "is started again. It counts as ready once it has run for a second.\n\n"
+        "Creates or updates a child and waits until it is running. A child that has\n"
+        "exited is started again. It counts as ready once it has run for a second.\n\n"
         "  brood run web --port http --env MODE=prod -- \\\n"
         "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
         "A job is a child with --restart transient or temporary. With --attach or\n"
-        "--wait=completed, brood waits for it to finish and exits with its exit code; both\n"
-        "imply --restart temporary. While a run is in progress, another one is refused.\n\n"
+        "--wait=completed, brood waits for it to finish and exits with its exit code;\n"
+        "both imply --restart temporary. While a run is in progress, another one is\n"
+        "refused.\n\n"
         "  brood run migrate --attach --time-limit 10m -- /srv/shop/migrate up\n\n"
         "With --schedule or --every, the job runs at those times and not now.\n\n"
         "  brood run backup --schedule '30 2 * * *' --time-zone Europe/Berlin -- /srv/backup",

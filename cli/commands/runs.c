@@ -44,7 +44,7 @@ static const struct column run_columns[] = {
 static int run_runs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_NAME)
-        return command_fail(EXIT_USAGE, "runs have no names; use -o json");
+        return command_fail(EXIT_USAGE, "'brood runs' does not support -o name; use -o json");
     g_autofree char *path = api_path("/v1/children/", call->arguments[0], "/runs");
     g_auto(api_response) response = {0};
     if (!api_get(call->api, path, &response)) return api_fail(&response);
@@ -57,7 +57,7 @@ const struct command runs_command = {
     .name = "runs",
     .summary = "List the last runs of a job",
     .usage = "NAME",
-    .description = "Lists the runs that a job remembers, newest first. 'brood logs NAME --run N'\n"
+    .description = "Lists the recent runs of a job, newest first. 'brood logs NAME --run N'\n"
                    "prints the output of one.",
     .arguments = {1, 1},
     .run = run_runs,
@@ -78,8 +78,9 @@ const struct command dismiss_command = {
     .name = "dismiss",
     .summary = "Acknowledge the failure of a job",
     .usage = "NAME",
-    .description = "A failed run is reported until a later one succeeds. This ends the report\n"
-                   "without another run. The run stays in 'brood runs'.",
+    .description = "A failed run is reported as a problem until a later run succeeds. This\n"
+                   "command clears the problem without another run. 'brood runs' still lists the\n"
+                   "run.",
     .arguments = {1, 1},
     .run = run_dismiss,
 };

@@ -10,7 +10,7 @@ static struct {
 
 static const struct cli_option trigger_options[] = {
     {"wait", 'w', OPTION_FLAG(&options.wait), "Wait for the run, and exit with its exit code"},
-    {"attach", 'a', OPTION_FLAG(&options.attach), "The same as --wait, and print its output"},
+    {"attach", 'a', OPTION_FLAG(&options.attach), "Like --wait, but also print the run's output"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
      "Maximum time to wait (default: no limit)"},
     {0},
@@ -52,9 +52,8 @@ const struct command trigger_command = {
     .name = "trigger",
     .summary = "Run a scheduled job now",
     .usage = "NAME [OPTION...]",
-    .description =
-        "Begins a run of a job that has a schedule, also while that is paused. If a run\n"
-        "is in progress, the job's overlap policy applies.",
+    .description = "Starts a run of a scheduled job, even if its schedule is paused. If a run is\n"
+                   "in progress, the job's overlap policy applies.",
     .arguments = {1, 1},
     .options = {trigger_options},
     .run = run_trigger,
@@ -90,10 +89,9 @@ const struct command resume_command = {
     .name = "resume",
     .summary = "Resume the schedule of a job",
     .usage = "NAME",
-    .description =
-        "The job runs again at its next due time. Skipped ones are not made up for.\n"
-        "A schedule that is not paused, but that a wrong clock has moved into the future,\n"
-        "returns to the present.",
+    .description = "The job runs again at its next due time. Skipped runs are not run later. If\n"
+                   "an incorrect clock has moved a schedule that is not paused into the future,\n"
+                   "this command resets it to the current time.",
     .arguments = {1, 1},
     .run = run_resume,
 };

@@ -45,9 +45,9 @@ const struct command secret_command = {
     .name = "secret",
     .summary = "List secrets, without their values",
     .usage = "NAME",
-    .description =
-        "Lists the secrets of a service or child, and when they were set. Nothing shows\n"
-        "their values. See also 'brood secret set', 'secret rm' and 'secret key'.",
+    .description = "Lists the secrets of a service or child, and when they were set. Their\n"
+                   "values are never shown. See also 'brood secret set', 'secret rm' and 'secret\n"
+                   "key'.",
     .arguments = {1, 1},
     .run = run_secret,
 };
@@ -117,11 +117,13 @@ static int run_secret_set(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
     if (strchr(call->arguments[1], '=') != NULL)
-        return command_fail(EXIT_USAGE, "give the value on standard input, not after '='");
+        return command_fail(EXIT_USAGE,
+                            "the value must be passed on standard input, not after '='");
     g_autofree char *value =
         isatty(STDIN_FILENO) ? g_strdup(getpass("Value: ")) : secret_read_file("-", &error);
     if (value == NULL || *value == '\0')
-        return command_fail(EXIT_USAGE, "%s", error != NULL ? error->message : "no value is given");
+        return command_fail(EXIT_USAGE, "%s",
+                            error != NULL ? error->message : "the value must not be empty");
     return change(call->api, call->arguments[0], call->arguments[1], value);
 }
 
@@ -129,11 +131,10 @@ const struct command secret_set_command = {
     .name = "secret set",
     .summary = "Set a secret from standard input",
     .usage = "NAME VARIABLE [OPTION...]",
-    .description =
-        "Sets a secret from standard input; on a terminal, asks for it without echo.\n"
-        "If the value is new, a running child is restarted. A service rolls it out as a\n"
-        "new revision, and the command waits for that.\n\n"
-        "  brood secret set web DB_PASSWORD <password.txt",
+    .description = "Sets a secret from standard input; on a terminal, prompts for it without\n"
+                   "echo. If the value is new, a running child is restarted. A service rolls it\n"
+                   "out as a new revision, and the command waits for that.\n\n"
+                   "  brood secret set web DB_PASSWORD <password.txt",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
     .run = run_secret_set,
@@ -162,25 +163,24 @@ static int run_secret_key(const struct invocation *call)
     const char *path = call->arguments[0];
     uint8_t random[32];
     if (getentropy(random, sizeof random) != 0)
-        return command_fail(EXIT_FAILED, "get random bytes: %s", g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot get random bytes: %s", g_strerror(errno));
     g_autofree char *key = g_base64_encode(random, sizeof random);
     g_autofree char *text = g_strconcat(key, "\n", NULL);
     /* Never over an existing key: all that it has sealed would be lost. */
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || !new_file_write_all(fd, text, strlen(text)) || fsync(fd) != 0)
-        exit_code = command_fail(EXIT_FAILED, "create '%s': %s", path, g_strerror(errno));
+        exit_code = command_fail(EXIT_FAILED, "cannot create '%s': %s", path, g_strerror(errno));
     if (fd >= 0) close(fd);
     return exit_code;
 }
 
 const struct command secret_key_command = {
     .name = "secret key",
-    .summary = "Make a key that seals secrets on disk",
+    .summary = "Create a key that seals (encrypts) secrets on disk",
     .usage = "FILE",
-    .description =
-        "Writes a new key for --secrets-key-file, readable only by its owner. All servers\n"
-        "need the same one. Keep a copy apart from the backups.\n\n"
-        "  brood secret key /etc/brood/secrets.key",
+    .description = "Writes a new key for --secrets-key-file, readable only by its owner. All\n"
+                   "servers need the same key. Store a copy separately from the backups.\n\n"
+                   "  brood secret key /etc/brood/secrets.key",
     .arguments = {1, 1},
     .api = API_NONE,
     .run = run_secret_key,
@@ -191,7 +191,7 @@ static struct {
 } options;
 
 static const struct cli_option reseal_options[] = {
-    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Only list what uses which key"},
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Only list the keys in use and what uses them"},
     {0},
 };
 
@@ -247,11 +247,12 @@ static int report_reseal(struct api_response *response)
         return EXIT_DONE;
     }
     if (key == NULL)
-        return command_fail(EXIT_FAILED, "the servers have no key: give them --secrets-key-file");
+        return command_fail(EXIT_FAILED,
+                            "the servers have no key; start them with --secrets-key-file");
     return command_fail(EXIT_FAILED, "secrets that are not sealed with the key %s: %.0f%s", key,
                         count_remaining(response->json),
                         options.dry_run ? ""
-                                        : "; the leader cannot open them: add their keys to "
+                                        : "; the leader cannot decrypt them: add their keys to "
                                           "--secrets-key-file on all servers");
 }
 
@@ -275,12 +276,12 @@ const struct command secret_reseal_command = {
     .name = "secret reseal",
     .summary = "Seal all secrets with the servers' first key",
     .usage = "[OPTION...]",
-    .description =
-        "Seals all stored secrets with the first key of the servers' --secrets-key-file,\n"
-        "including those of earlier generations and of deployments. No child is\n"
-        "restarted. Lists what uses which key, and exits with 0 only if the cluster's\n"
-        "state needs no other key. Earlier backups still need their keys.\n\n"
-        "  brood secret reseal",
+    .description = "Seals all stored secrets with the first key of the servers'\n"
+                   "--secrets-key-file, including those of earlier generations and of\n"
+                   "deployments. No child is restarted. Lists the keys in use, and exits with\n"
+                   "code 0 only if the cluster's state needs no other key. Earlier backups still\n"
+                   "need their keys.\n\n"
+                   "  brood secret reseal",
     .options = {reseal_options},
     .run = run_secret_reseal,
 };

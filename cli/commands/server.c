@@ -51,28 +51,28 @@ static const struct cli_option server_options[] = {
     {"blob-store-size", 0, OPTION_SIZE(&config.blob_store_bytes),
      "Refuse 'brood push' beyond this total size (default: 20GiB)"},
     {"blob-grace", 0, OPTION_DURATION(&config.blob_grace_ms),
-     "Keep a pushed file for this long although no spec names it (default: 1d)"},
+     "How long to keep a pushed file that no spec refers to (default: 1d)"},
     {"http-threads", 0, OPTION_NUMBER(&config.http_threads, "N"),
      "Number of API threads (default: 1)"},
     {"peer-secret-file", 0, OPTION_TEXT(&config.peer_secret_file, "FILE"),
      "File with the shared secret that authenticates servers to each other"},
     {"tls-cert", 0, OPTION_TEXT(&config.tls_cert, "FILE"),
-     "Certificate for both ports (brood tls cert --server ID); the API then asks for tokens"},
+     "Certificate for both ports (brood tls cert --server ID); the API then requires tokens"},
     {"tls-key", 0, OPTION_TEXT(&config.tls_key, "FILE"), "Private key for --tls-cert"},
     {"tls-ca", 0, OPTION_TEXT(&config.tls_ca, "FILE"),
      "CA certificate for verifying servers, agents and clients"},
     {"insecure", 0, OPTION_SWITCH(&config.insecure),
-     "Serve the API without TLS and tokens, even beyond loopback"},
+     "Serve the API without TLS and tokens, even on a non-loopback address"},
     {"allow-host", 0, OPTION_TEXTS(&config.allow_hosts, "NAME"),
      "Another DNS name by which clients reach the API, such as a proxy's (repeatable)"},
     {"trusted-proxy", 0, OPTION_TEXTS(&config.trusted_proxies, "IP"),
      "Take the client's address from X-Forwarded-For if this proxy sends it (repeatable)"},
     {"tokens", 0, OPTION_SWITCH(&config.tokens),
-     "Require tokens on a single server without TLS; with TLS they always are"},
+     "Require tokens on a single server without TLS; TLS always requires them"},
     {"admin-token-file", 0, OPTION_TEXT(&config.admin_token_file, "FILE"),
      "File with the first admin token of a new cluster; see 'brood token generate'"},
     {"secrets-key-file", 0, OPTION_TEXT(&secrets_key_file, "FILE"),
-     "Seal the children's secrets with this key; the same on all servers"},
+     "Key that encrypts the children's secrets; must be the same on all servers"},
     {"pid-file", 0, OPTION_TEXT(&config.pid_file, "FILE"),
      "Write the process id here (default: DIR/server.pid)"},
     {0},
@@ -91,7 +91,7 @@ static int run_server(const struct invocation *call)
     if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);
     if (config.snapshot_every_ms < 1000)
-        return command_fail(EXIT_USAGE, "--snapshot-every must be a second or more");
+        return command_fail(EXIT_USAGE, "--snapshot-every must be at least 1s");
     if (!secret_read_keys(secrets_key_file, &config.secret_keys)) return EXIT_USAGE;
     int exit_code = server_main(&config, &error);
     secret_keys_free(config.secret_keys);
@@ -150,8 +150,8 @@ static int run_server_check(const struct invocation *call)
     (void)call;
     g_autoptr(GError) error = NULL;
     struct raft_inspect report;
-    if (check.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is missing");
-    if (check.index < 0) return command_fail(EXIT_USAGE, "--index must be 1 or more");
+    if (check.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
+    if (check.index < 0) return command_fail(EXIT_USAGE, "--index must be at least 1");
     if (!raft_inspect_directory(check.data_dir, (uint64_t)check.index, &report, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     print_inspection(&report);

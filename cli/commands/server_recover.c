@@ -49,8 +49,8 @@ static void print_files(const struct raft_directory_mark *mark, const struct raf
         printf("%s %" G_GUINT64_FORMAT " at %s, %s\n", i == 0 ? "members      " : "             ",
                member->id, member->address, role_name(member->role));
     }
-    if (mark->recovering) printf("recovery      begun, and interrupted: repeat it\n");
-    printf("files         %s\n", found->damage != NULL ? found->damage : "whole");
+    if (mark->recovering) printf("recovery      interrupted; run the recovery again\n");
+    printf("files         %s\n", found->damage != NULL ? found->damage : "intact");
 }
 
 static void print_risk(void)
@@ -69,8 +69,8 @@ static int recover(const struct raft_files *found)
     g_autoptr(GError) error = NULL;
     if (found->damage != NULL) {
         return command_fail(EXIT_FAILED,
-                            "its files are damaged: recover from another server's directory; if "
-                            "this is the last one, from a backup of it");
+                            "the server's files are damaged; recover from another server's data "
+                            "directory or, if there is none, from a backup");
     }
     /* The log last: until that is done the server does not start. */
     bool moved = options.raft != NULL || options.http != NULL;
@@ -81,12 +81,12 @@ static int recover(const struct raft_files *found)
     g_autofree char *http = identity_file_http(options.data_dir);
     if (!raft_node_recover(options.data_dir, options.raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    printf("\nIt is the only server of its cluster now, in a new era. Agents register again.\n"
+    printf("\nThis server is now the only member of its cluster. Agents will register again.\n"
            "Running children that this server knows keep running; the rest are placed after\n"
            "one lease. Start the server %s.\n"
-           "The others join with empty directories, new ids, and --join with its HTTP address.\n"
-           "If too few of the witness nodes return, nothing is placed: 'brood status' names\n"
-           "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n"
+           "Start other servers with empty directories, new ids, and --join to this server.\n"
+           "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
+           "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
            "Tokens and nodes whose revocation is not in this log are valid again: review\n"
            "'brood token', revoke them, and run 'brood token confirm'.\n",
            moved ? "with its new addresses" : "as before");
@@ -122,9 +122,9 @@ static int run_server_recover(const struct invocation *call)
 {
     (void)call;
     g_autoptr(GError) error = NULL;
-    if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is needed");
+    if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
     if (!g_file_test(options.data_dir, G_FILE_TEST_IS_DIR))
-        return command_fail(EXIT_FAILED, "there is no directory '%s'", options.data_dir);
+        return command_fail(EXIT_FAILED, "directory '%s' not found", options.data_dir);
     if ((options.http != NULL && !config_check_advertised("http", &options.http, &error)) ||
         (options.raft != NULL && !config_check_advertised("raft", &options.raft, &error))) {
         return command_fail(EXIT_USAGE, "%s", error->message);

@@ -60,7 +60,7 @@ static int run_scale(const struct invocation *call)
 {
     guint64 count = 0;
     if (!g_ascii_string_to_unsigned(call->arguments[1], 10, 0, G_MAXUINT32, &count, NULL))
-        return command_fail(EXIT_USAGE, "'%s' is not a number of replicas", call->arguments[1]);
+        return command_fail(EXIT_USAGE, "invalid number of replicas '%s'", call->arguments[1]);
     resource_autoclear struct resource resource = {.name = call->arguments[0]};
     g_autoptr(cJSON) body = NULL;
     g_auto(api_response) response = {0};
@@ -84,10 +84,10 @@ const struct command scale_command = {
     .name = "scale",
     .summary = "Change the number of a service's replicas",
     .usage = "SERVICE COUNT [OPTION...]",
-    .description =
-        "Adds or removes replicas: brood scale web 5\n\n"
-        "Those with the highest numbers are removed, as the availability budget allows.\n"
-        "The next 'brood apply' sets the count that its manifest has.",
+    .description = "Adds or removes replicas: brood scale web 5\n\n"
+                   "The replicas with the highest numbers are removed, as the availability\n"
+                   "budget allows. The next 'brood apply' resets the count to the value in the\n"
+                   "manifest.",
     .arguments = {2, 2},
     .options = {pace_options, rollout_wait_options},
     .run = run_scale,

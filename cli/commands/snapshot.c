@@ -149,7 +149,7 @@ static int save(struct api *api, const char *path)
     api_stream(api, &request, on_bytes, &saving, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
     else if (saving.error != NULL || !check_and_keep(&saving))
-        exit_code = command_fail(EXIT_FAILED, "save '%s': %s", path, saving.error->message);
+        exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, saving.error->message);
     new_file_drop(saving.file);
     g_clear_error(&saving.error);
     return exit_code;
@@ -164,11 +164,10 @@ const struct command snapshot_save_command = {
     .name = "snapshot save",
     .summary = "Save the cluster's state to a file",
     .usage = "FILE [-o json]",
-    .description =
-        "Saves a consistent snapshot of the cluster's state and prints a summary. Only the\n"
-        "owner can read the file, because specs may contain secrets. An existing file is\n"
-        "replaced only once the new one is complete.\n\n"
-        "  brood snapshot save brood.snapshot",
+    .description = "Saves a consistent snapshot of the cluster's state and prints a summary.\n"
+                   "Only the owner can read the file, because specs may contain secrets. An\n"
+                   "existing file is replaced only once the new one is complete.\n\n"
+                   "  brood snapshot save brood.snapshot",
     .arguments = {1, 1},
     .options = {save_options},
     .run = run_snapshot_save,
@@ -205,11 +204,10 @@ static bool is_empty(const char *path, GError **error)
     if (directory == NULL) return false;
     while ((name = g_dir_read_name(directory)) != NULL) {
         if (strcmp(name, "lock") == 0 || strcmp(name, "lost+found") == 0) continue;
-        return error_set(
-            error, ERROR_FAILED,
-            "'%s' is not empty: it has '%s'. A snapshot can only be restored into an empty "
-            "directory",
-            path, name);
+        return error_set(error, ERROR_FAILED,
+                         "'%s' is not empty: it contains '%s'; a snapshot can only be restored "
+                         "into an empty directory",
+                         path, name);
     }
     return true;
 }
@@ -237,7 +235,7 @@ static bool restore_locked(const struct snapshot_file_contents *contents, GError
     if (lock < 0) return false;
     bool done = is_empty(options.data_dir, error);
     if (done && !make_server(contents, error)) {
-        g_prefix_error(error, "empty '%s' and try again: ", options.data_dir);
+        g_prefix_error(error, "empty the directory '%s' and try again: ", options.data_dir);
         done = false;
     }
     close(lock);
@@ -253,7 +251,8 @@ static void print_valid_tokens(const struct state *state)
         const Brood__Token *token = tokens->pdata[i];
         printf("  %s (%s)\n", token->name, token->id);
     }
-    puts("Repeat later revocations of tokens and nodes, then run 'brood token confirm'.");
+    puts("Revoke again any token or node that was revoked after the snapshot was saved,\n"
+         "then run 'brood token confirm'.");
 }
 
 /* The state is read once before anything is written: it may be of a later version than this. */
@@ -271,12 +270,12 @@ static bool restore(GMappedFile *file, GError **error)
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
-               ", with %" G_GUINT64_FORMAT " children, and is the only one of its cluster.\n"
+               ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n"
                "Start it: brood server --id %" G_GINT64_FORMAT
                " --data-dir %s --http %s --raft %s%s\n"
-               "Others join with empty directories, new ids, and --join %s\n"
-               "If too few of the witness nodes return, nothing is placed: 'brood status' names\n"
-               "them, and 'brood nodes confirm-dead NODE' confirms those that are dead.\n",
+               "Start other servers with empty directories, new ids, and --join %s\n"
+               "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
+               "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n",
                options.id, contents.description->revision, contents.description->children,
                options.id, options.data_dir, options.http, options.raft, tls, options.http);
         print_valid_tokens(state);
@@ -289,9 +288,9 @@ static bool restore(GMappedFile *file, GError **error)
 static bool check_options(GError **error)
 {
     if (options.data_dir == NULL || options.http == NULL || options.raft == NULL)
-        return error_set(error, ERROR_INVALID, "--data-dir, --id, --http and --raft are needed");
+        return error_set(error, ERROR_INVALID, "--data-dir, --id, --http and --raft are required");
     if (options.id < 1 || options.id > G_MAXINT32)
-        return error_set(error, ERROR_INVALID, "--id must lie between 1 and %d", G_MAXINT32);
+        return error_set(error, ERROR_INVALID, "--id must be between 1 and %d", G_MAXINT32);
     return config_check_advertised("http", &options.http, error) &&
            config_check_advertised("raft", &options.raft, error);
 }
@@ -304,8 +303,8 @@ static int run_snapshot_restore(const struct invocation *call)
     GMappedFile *file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     if (!restore(file, &error)) {
-        exit_code =
-            command_fail(EXIT_FAILED, "restore '%s': %s", call->arguments[0], error->message);
+        exit_code = command_fail(EXIT_FAILED, "cannot restore '%s': %s", call->arguments[0],
+                                 error->message);
     }
     g_mapped_file_unref(file);
     return exit_code;
@@ -315,12 +314,11 @@ const struct command snapshot_restore_command = {
     .name = "snapshot restore",
     .summary = "Create a server's data directory from a snapshot",
     .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
-    .description =
-        "Creates a server's data directory from a snapshot. That server starts as the only\n"
-        "member of its cluster. Existing data is never overwritten.\n\n"
-        "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
-        "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
-        "See docs/guides/recovery.md for the whole procedure.",
+    .description = "Creates a server's data directory from a snapshot. That server starts as the\n"
+                   "only member of its cluster. Existing data is never overwritten.\n\n"
+                   "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
+                   "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
+                   "See docs/guides/recovery.md for the whole procedure.",
     .arguments = {1, 1},
     .options = {restore_options},
     .api = API_NONE,

@@ -101,11 +101,11 @@ static void print_problems(const cJSON *problems)
 {
     int count = cJSON_GetArraySize(problems), shown = 0;
     const cJSON *problem = NULL;
-    printf("%d %s wrong:\n", count, count == 1 ? "thing is" : "things are");
+    printf("%d %s found:\n", count, count == 1 ? "problem" : "problems");
     cJSON_ArrayForEach(problem, problems)
     {
         if (shown++ == SHOWN_MAX) {
-            printf("  and %d more: brood ps lists the children, problems first\n",
+            printf("  and %d more; run 'brood ps' to list the children, problems first\n",
                    count - SHOWN_MAX);
             return;
         }
@@ -163,11 +163,11 @@ const struct command status_command = {
     .name = "status",
     .summary = "Check the cluster's health",
     .usage = "[OPTION...]",
-    .description =
-        "Checks the cluster's health, and lists problems with advice for each. Exits with\n"
-        "0 if all is well, 1 if there are problems, 8 if there is no leader or no brood\n"
-        "server answers in time, and 9 if access is denied. It also says what the cluster\n"
-        "can survive. Warnings do not change the exit code.",
+    .description = "Checks the cluster's health, and lists problems with advice for each. Exits\n"
+                   "with code 0 if the cluster is healthy, 1 if there are problems, 8 if there\n"
+                   "is no leader or no brood server responds in time, and 9 if access is denied.\n"
+                   "It also shows which failures the cluster can tolerate. Warnings do not\n"
+                   "change the exit code.",
     .options = {status_options},
     .run = run_status,
 };

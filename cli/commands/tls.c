@@ -27,7 +27,8 @@ static char *path_of(const char *stem, const char *extension)
 static bool check_days(int days, GError **error)
 {
     return (days >= 1 && days <= DAYS_MAX) ||
-           error_set(error, ERROR_INVALID, "--days: from 1 to %d, not %d", DAYS_MAX, days);
+           error_set(error, ERROR_INVALID, "--days must be between 1 and %d, not %d", DAYS_MAX,
+                     days);
 }
 
 static bool write_pair(const struct tls_pair *pair, const char *stem, GError **error)
@@ -44,15 +45,15 @@ static bool write_pair(const struct tls_pair *pair, const char *stem, GError **e
 static int run_tls(const struct invocation *call)
 {
     (void)call;
-    return command_fail(EXIT_USAGE, "say ca or cert; see brood tls --help");
+    return command_fail(EXIT_USAGE, "a subcommand is required: ca or cert; run 'brood tls --help'");
 }
 
 const struct command tls_command = {
     .name = "tls",
     .summary = "Create the certificates of a cluster",
     .usage = "ca|cert [OPTION...]",
-    .description = "Creates the certificates of a cluster. Everybody may read a certificate (mode\n"
-                   "0644), and only its owner a key (0600).\n\n"
+    .description = "Creates the certificates of a cluster. Certificates are readable by everyone\n"
+                   "(mode 0644); keys are readable only by their owner (0600).\n\n"
                    "  brood tls ca\n"
                    "  brood tls cert --server 1 --host 10.0.0.1\n"
                    "  brood tls cert --agent n1",
@@ -65,7 +66,7 @@ const struct command tls_command = {
 static const struct cli_option ca_options[] = {
     {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
      "Directory for the files (default: the current one)"},
-    {"days", 0, OPTION_NUMBER(&options.ca_days, "N"), "Lifetime (default: 3650)"},
+    {"days", 0, OPTION_NUMBER(&options.ca_days, "N"), "Validity in days (default: 3650)"},
     {0},
 };
 
@@ -77,17 +78,19 @@ static int run_tls_ca(const struct invocation *call)
     if (!check_days(options.ca_days, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
     if (g_file_test(certificate, G_FILE_TEST_EXISTS) || g_file_test(key, G_FILE_TEST_EXISTS)) {
-        return command_fail(
-            EXIT_FAILED, "%s or %s exists, and an authority is never replaced: use another --dir",
-            certificate, key);
+        return command_fail(EXIT_FAILED,
+                            "%s or %s already exists, and a certificate authority is never "
+                            "overwritten; use another --dir",
+                            certificate, key);
     }
     if (options.dir != NULL && g_mkdir_with_parents(options.dir, 0755) != 0)
-        return command_fail(EXIT_FAILED, "make %s: %s", options.dir, g_strerror(errno));
+        return command_fail(EXIT_FAILED, "cannot create directory %s: %s", options.dir,
+                            g_strerror(errno));
     if (tls_issue_authority(options.ca_days * DAY_S, &pair, &error) &&
         write_pair(&pair, "ca", &error)) {
         return EXIT_DONE;
     }
-    return command_fail(EXIT_FAILED, "make the authority: %s", error->message);
+    return command_fail(EXIT_FAILED, "cannot create the certificate authority: %s", error->message);
 }
 
 const struct command tls_ca_command = {
@@ -113,7 +116,7 @@ static const struct cli_option cert_options[] = {
      "Address or DNS name at which the server is reached, besides localhost (repeatable)"},
     {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
      "Directory of ca.pem, ca.key and the new files (default: the current one)"},
-    {"days", 0, OPTION_NUMBER(&options.days, "N"), "Lifetime (default: 365)"},
+    {"days", 0, OPTION_NUMBER(&options.days, "N"), "Validity in days (default: 365)"},
     {0},
 };
 
@@ -127,13 +130,15 @@ static bool read_hosts(GPtrArray *hosts, GError **error)
         g_autofree char *lower = g_ascii_strdown(*host, -1);
         bool is_name = lower[0] != '[' && address_is_host(lower, strlen(lower));
         if (!is_name && !g_hostname_is_ip_address(lower))
-            return error_set(error, ERROR_INVALID,
-                             "--host: '%s' is no address or DNS name, without a port", *host);
+            return error_set(
+                error, ERROR_INVALID,
+                "--host: invalid host '%s': must be an IP address or DNS name without a port",
+                *host);
         if (g_str_has_suffix(lower, ".brood"))
-            return error_set(error, ERROR_INVALID,
-                             "--host: names that end in .brood are for roles");
+            return error_set(error, ERROR_INVALID, "--host: names that end in .brood are reserved");
         if (hosts->len == HOSTS_MAX)
-            return error_set(error, ERROR_INVALID, "--host: at most %d", HOSTS_MAX);
+            return error_set(error, ERROR_INVALID,
+                             "the number of --host options exceeds the limit of %d", HOSTS_MAX);
         if (!g_strv_contains(always, lower)) g_ptr_array_add(hosts, *host);
     }
     for (size_t i = 0; i < G_N_ELEMENTS(always); i++)
@@ -146,23 +151,23 @@ static bool read_subject(struct tls_subject *subject, GPtrArray *hosts, GError *
 {
     if ((options.server != NULL) + (options.agent != NULL) + (options.client != NULL) != 1)
         return error_set(error, ERROR_INVALID,
-                         "give one of --server ID, --agent NAME and --client NAME");
+                         "exactly one of --server ID, --agent NAME and --client NAME is required");
     if (!check_days(options.days, error)) return false;
     subject->lifetime_s = options.days * DAY_S;
     if (options.server == NULL) {
         subject->role = options.agent != NULL ? TLS_AGENT : TLS_CLIENT;
         subject->name = options.agent != NULL ? options.agent : options.client;
         if (options.hosts != NULL)
-            return error_set(error, ERROR_INVALID, "--host is only for --server");
+            return error_set(error, ERROR_INVALID, "--host requires --server");
         return name_is_valid(subject->name) ||
                error_set(error, ERROR_INVALID,
-                         "--%s: a name has a-z, 0-9, '.', '_' and '-', not '%s'",
+                         "--%s: invalid name '%s': only a-z, 0-9, '.', '_' and '-' are allowed",
                          role_names[subject->role], subject->name);
     }
     if (options.server[0] == '0' ||
         !g_ascii_string_to_unsigned(options.server, 10, 1, G_MAXINT64, NULL, NULL)) {
-        return error_set(error, ERROR_INVALID, "--server: the server's --id, such as 1, not '%s'",
-                         options.server);
+        return error_set(error, ERROR_INVALID,
+                         "--server must be the server's --id, such as 1, not '%s'", options.server);
     }
     if (!read_hosts(hosts, error)) return false;
     subject->role = TLS_SERVER;
@@ -183,12 +188,13 @@ static int run_tls_cert(const struct invocation *call)
     g_autofree char *certificate = path_of("ca", ".pem"), *key = path_of("ca", ".key");
     g_autofree char *stem = g_strconcat(role_names[subject.role], "-", subject.name, NULL);
     if (!tls_pair_read_authority(certificate, key, &authority, &error))
-        return command_fail(EXIT_FAILED, "%s; brood tls ca makes an authority", error->message);
+        return command_fail(EXIT_FAILED, "%s; run 'brood tls ca' to create a certificate authority",
+                            error->message);
     if (tls_issue_certificate(&authority, &subject, &pair, &error) &&
         write_pair(&pair, stem, &error)) {
         return EXIT_DONE;
     }
-    return command_fail(EXIT_FAILED, "make the certificate: %s", error->message);
+    return command_fail(EXIT_FAILED, "cannot create the certificate: %s", error->message);
 }
 
 const struct command tls_cert_command = {
@@ -196,7 +202,7 @@ const struct command tls_cert_command = {
     .summary = "Create a server's, an agent's or a client's certificate",
     .usage = "--server ID | --agent NAME | --client NAME [OPTION...]",
     .description = "Creates or renews a certificate and its key, such as server-1.pem and\n"
-                   "server-1.key. Servers and agents read replaced files by themselves.\n\n"
+                   "server-1.key. Servers and agents reload replaced files automatically.\n\n"
                    "  brood tls cert --server 1 --host 10.0.0.1 --host brood.example.org\n"
                    "  brood tls cert --agent n1",
     .options = {cert_options},

@@ -46,7 +46,7 @@ static const struct column token_columns[] = {
     {"NAME", "name", cell_text},
     {"KIND", "kind", cell_text},
     {"EXPIRES", "expires_at", cell_text},
-    {"MADE BY", "created_by", cell_text},
+    {"CREATED BY", "created_by", cell_text},
     {"RIGHTS", NULL, cell_rights},
     {0},
 };
@@ -61,16 +61,19 @@ const struct command token_list_command = {
     .alias = "token list",
     .summary = "List the API tokens",
     .usage = "[OPTION...]",
-    .description =
-        "Lists the tokens that yours may manage. Their secrets cannot be shown again.\n\n"
-        "See also 'brood token create', 'join', 'revoke', 'confirm', 'self' and 'bootstrap'.",
+    .description = "Lists the tokens that your token may manage. Their secrets cannot be shown\n"
+                   "again.\n\n"
+                   "See also 'brood token create', 'join', 'revoke', 'confirm', 'self' and\n"
+                   "'bootstrap'.",
     .run = run_token_list,
 };
 
 static void warn_if_open(const cJSON *self)
 {
     if (!json_true(self, "enforced"))
-        fputs("brood: this server is open: it also serves requests without a token\n", stderr);
+        fputs("brood: this server does not require authentication: it also accepts requests "
+              "without a token\n",
+              stderr);
 }
 
 static int run_token_self(const struct invocation *call)
@@ -100,7 +103,9 @@ static char *make_secret(void)
 {
     if (options.file == NULL || !g_file_test(options.file, G_FILE_TEST_EXISTS))
         return token_generate(options.file);
-    command_fail(EXIT_FAILED, "%s exists, and may be the only copy of another token", options.file);
+    command_fail(EXIT_FAILED,
+                 "%s already exists; it is not overwritten because it may hold another token",
+                 options.file);
     return NULL;
 }
 
@@ -117,7 +122,7 @@ static void print_made(cJSON *token, const char *secret)
     const char *expires = json_string(token, "expires_at");
     if (options.file == NULL) puts(secret);
     fflush(stdout);
-    fprintf(stderr, "brood: created token %s (%s), which expires %s\n", json_string(token, "id"),
+    fprintf(stderr, "brood: created token %s (%s), expires: %s\n", json_string(token, "id"),
             json_string(token, "name"), expires != NULL ? expires : "never");
 }
 
@@ -131,10 +136,11 @@ static int make(struct api *api, const char *path, Brood__TokenRequest request)
         if (options.file != NULL) remove(options.file);
         return api_fail(&response);
     }
-    if (response.json == NULL) return command_fail(EXIT_FAILED, "the server's answer is not JSON");
+    if (response.json == NULL)
+        return command_fail(EXIT_FAILED, "the server's response is not valid JSON");
     print_made(response.json, secret);
     if (ferror(stdout) || fflush(stdout) != 0)
-        return command_fail(EXIT_FAILED, "the secret could not be written");
+        return command_fail(EXIT_FAILED, "cannot write the secret to standard output");
     int ignored = EXIT_DONE;
     api_autoclose struct api *own = api_open_as(secret, &ignored);
     if (own != NULL && api_get(own, "/v1/tokens/self", &response)) warn_if_open(response.json);
@@ -183,11 +189,11 @@ static const struct cli_option create_options[] = {
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
-     "May save snapshots, which contain all specs, unless a secret is not sealed"},
+     "May save snapshots, which contain all specs, provided that all secrets are sealed"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
-     "User of the nodes that its specs may run as (repeatable); root allows any"},
+     "System user that the token's children may run as (repeatable); root allows any"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
-     "In place of --user: may register names, but write no spec of a service or child"},
+     "Instead of --user: may register names, but not write service or child specs"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until it expires (default: never)"},
     {0},
 };
@@ -197,18 +203,16 @@ static int run_token_create(const struct invocation *call)
     bool takes_users = false;
     g_autoptr(GPtrArray) rules = rules_of_options(&takes_users);
     if (rules->len == 0)
-        return command_fail(
-            EXIT_USAGE,
-            "give it a right: --read, --operate, --deploy, --admin, --metrics or --backup");
+        return command_fail(EXIT_USAGE, "at least one right is required: --read, --operate, "
+                                        "--deploy, --admin, --metrics or --backup");
     if (options.no_programs && options.users != NULL)
-        return command_fail(EXIT_USAGE, "--no-programs and --user exclude each other");
+        return command_fail(EXIT_USAGE, "--no-programs and --user cannot be used together");
     if (takes_users != (options.users != NULL || options.no_programs)) {
-        return command_fail(
-            EXIT_USAGE,
-            takes_users
-                ? "who may deploy may run programs on the nodes: say with --user as whom, "
-                  "or give --no-programs"
-                : "--user and --no-programs limit only --deploy, and --admin for less than all");
+        return command_fail(EXIT_USAGE,
+                            takes_users ? "a token that may deploy can run programs on the nodes: "
+                                          "specify their user with --user, or use --no-programs"
+                                        : "--user and --no-programs require --deploy, or --admin "
+                                          "with a scope other than 'all'");
     }
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
     request.name = call->arguments[0];
@@ -247,10 +251,11 @@ static int run_token_join(const struct invocation *call)
 
 const struct command token_join_command = {
     .name = "token join",
-    .summary = "Create a token with which one node joins",
+    .summary = "Create a join token for one node",
     .usage = "NODE [OPTION...]",
-    .description = "Creates a token with which an agent can join once, under this node name only.\n"
-                   "Give it to 'brood agent' by --join-token-file or in BROOD_JOIN_TOKEN.",
+    .description = "Creates a token with which an agent can join once, under this node name\n"
+                   "only. Pass it to 'brood agent' with --join-token-file or in\n"
+                   "BROOD_JOIN_TOKEN.",
     .arguments = {1, 1},
     .options = {join_options, file_options},
     .run = run_token_join,
@@ -274,8 +279,9 @@ const struct command token_bootstrap_command = {
     .name = "token bootstrap",
     .summary = "Create a cluster's first admin token",
     .usage = "[OPTION...]",
-    .description = "Creates the cluster's first admin token. It works once: on the machine of the\n"
-                   "server that it asks, or with a client certificate (--cert, --key).",
+    .description = "Creates the cluster's first admin token. This works only once. Run it on the\n"
+                   "machine of the server that it connects to, or use a client certificate\n"
+                   "(--cert, --key).",
     .options = {file_options},
     .api = API_ON_DEMAND,
     .run = run_token_bootstrap,
@@ -291,11 +297,11 @@ static int run_token_generate(const struct invocation *call)
 
 const struct command token_generate_command = {
     .name = "token generate",
-    .summary = "Make a secret for --admin-token-file",
+    .summary = "Generate a secret for --admin-token-file",
     .usage = "[OPTION...]",
-    .description =
-        "Makes a random secret, without asking a server. A new cluster whose servers get\n"
-        "it by --admin-token-file takes it as its first admin token.",
+    .description = "Generates a random secret without contacting a server. Pass it to the\n"
+                   "servers of a new cluster with --admin-token-file to make it the first admin\n"
+                   "token.",
     .options = {file_options},
     .api = API_NONE,
     .run = run_token_generate,
@@ -314,7 +320,8 @@ static int run_server_recover_token(const struct invocation *call)
     g_autoptr(GError) error = NULL;
     g_auto(GStrv) local = local_token_read(options.data_dir, &error);
     if (local == NULL)
-        return command_fail(EXIT_DENIED, "%s; this needs root, and a server that requires tokens",
+        return command_fail(EXIT_DENIED,
+                            "%s; run this command as root, on a server that requires tokens",
                             error->message);
     if (global_options.server == NULL) global_options.server = g_strdup(local[LOCAL_TOKEN_URL]);
     if (global_options.cacert == NULL) global_options.cacert = g_strdup(local[LOCAL_TOKEN_CA]);
@@ -369,10 +376,11 @@ static int run_token_revoke(const struct invocation *call)
     unsigned count = 0;
     const char *id = find_id(pages_items(&list), call->arguments[0], &count);
     if (id == NULL)
-        return command_fail(EXIT_NOT_FOUND, "no token has this id or name; see 'brood token'");
+        return command_fail(EXIT_NOT_FOUND,
+                            "token not found; to list the tokens, run 'brood token'");
     if (count > 1)
-        return command_fail(EXIT_CONFLICT, "%u tokens are named '%s': give the id", count,
-                            call->arguments[0]);
+        return command_fail(EXIT_CONFLICT, "%u tokens are named '%s'; specify the token by id",
+                            count, call->arguments[0]);
     g_autofree char *path = api_path("/v1/tokens/", id, "");
     /* 404: a try whose response was lost has revoked it. */
     bool gone =
@@ -385,8 +393,8 @@ const struct command token_revoke_command = {
     .name = "token revoke",
     .summary = "Revoke a token",
     .usage = "ID|NAME",
-    .description = "Revokes a token. Its waiting queries and its streams "
-                   "end. The tokens that it\nhas created stay.",
+    .description = "Revokes a token. Its blocking queries and streams are terminated. Tokens\n"
+                   "that it created remain valid.",
     .arguments = {1, 1},
     .run = run_token_revoke,
 };
@@ -405,16 +413,15 @@ const struct command token_confirm_command = {
     .name = "token confirm",
     .summary = "Confirm the tokens of a recovered cluster",
     .usage = "[OPTION...]",
-    .description =
-        "After a restore or a recovery, tokens and nodes that were revoked after the copy\n"
-        "was made are valid again. Revoke them again, then run this command to end the\n"
-        "warning. It changes no token.",
+    .description = "After a restore or a recovery, tokens and nodes that were revoked after the\n"
+                   "copy was made are valid again. Revoke them again, then run this command to\n"
+                   "clear the warning. The command does not change any token.",
     .run = run_token_confirm,
 };
 
 static const struct cli_option node_revoke_options[] = {
     {"force", 0, OPTION_FLAG(&options.force),
-     "Revoke the certificates of a name that no node has at present"},
+     "Revoke the certificates for this name even if no such node exists"},
     {0},
 };
 
@@ -433,10 +440,9 @@ const struct command nodes_revoke_command = {
     .alias = "node revoke",
     .summary = "Revoke a node's token and certificates",
     .usage = "NODE [OPTION...]",
-    .description =
-        "Revokes a node's token, its unused join tokens, and its certificates so far. Its\n"
-        "lease runs out, and its children start elsewhere. It can return with a new "
-        "join\ntoken.",
+    .description = "Revokes a node's token, its unused join tokens, and all certificates issued\n"
+                   "to it so far. Its lease expires, and its children start elsewhere. It can\n"
+                   "return with a new join token.",
     .arguments = {1, 1},
     .options = {node_revoke_options},
     .run = run_nodes_revoke,

@@ -125,11 +125,11 @@ const struct command top_command = {
     .name = "top",
     .summary = "Show the CPU and memory usage of nodes and children",
     .usage = "[OPTION...]",
-    .description =
-        "Shows the resource usage of each node and child, the busiest child first. A CPU usage\n"
-        "of 100% is one processor. READ, WRITTEN and THROTTLED count from the child's last\n"
-        "start. Agents take a sample every 5 seconds, so a new child has no values at first.\n"
-        "A node that does not respond in time is listed with an error, without its children.",
+    .description = "Shows the resource usage of each node and child, the busiest child first. A\n"
+                   "CPU usage of 100% is one processor. READ, WRITTEN and THROTTLED are totals\n"
+                   "since the child's last start. Agents take a sample every 5 seconds, so a new\n"
+                   "child has no values at first. A node that does not respond in time is listed\n"
+                   "with an error, without its children.",
     .options = {top_options},
     .run = run_top,
 };

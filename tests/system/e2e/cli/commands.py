@@ -74,7 +74,10 @@ def every_command_does_what_it_says(cluster):
         write_json(cluster, "web.json", {"name": "web", "command": ["/bin/sleep", "100000"]}),
         "--wait",
     )
-    expect(hint in said, f"apply --wait does not name the child that was stopped: {said}")
+    expect(
+        "web remains stopped; run 'brood start web' to start it\n" in said,
+        f"apply --wait does not name the child that was stopped: {said}",
+    )
     check(cluster, DONE, "start", "web")
     manifest = write_json(
         cluster,

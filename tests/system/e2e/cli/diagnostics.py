@@ -126,7 +126,7 @@ def who_uses_another_word_is_told_the_right_one(cluster):
     )
     says(
         DONE,
-        "check with brood ps",
+        "run 'brood ps'",
         "apply",
         "-f",
         "-",
@@ -225,7 +225,7 @@ def logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
     cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=20000")
     said = cluster.run("logs", "web").stderr
     hint = f"brood logs web --epoch {before['epoch']}"
-    expect(f"it ran on {before['node']}: {hint}\n" in said, f"'{hint}' is not in: {said}")
+    expect(f"is on node {before['node']}; run '{hint}'\n" in said, f"'{hint}' is not in: {said}")
     wait_until(
         "that shows it",
         lambda: f"hello from {before['node']}" in cluster.run(*hint.split()[1:]).stdout,

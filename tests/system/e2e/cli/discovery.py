@@ -381,7 +381,7 @@ def a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
         "-c",
         f"test -e {gate} && cp {file} {copy}",
     )
-    wait_until("the command fails", lambda: "trying again" in writer.log_text(), 10 * cluster.slow)
+    wait_until("the command fails", lambda: "; retrying" in writer.log_text(), 10 * cluster.slow)
     gate.touch()
     told("nobody")
     with file.open() as opened:

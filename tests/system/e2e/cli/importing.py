@@ -63,7 +63,7 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
         "exited with code 3" in done.stderr and "had to be killed" in done.stderr,
         f"the reasons are missing: {done.stderr}",
     )
-    expect("only seen to stay alive" in done.stderr, f"it claims too much: {done.stderr}")
+    expect("no 'ready' check; stayed alive" in done.stderr, f"it claims too much: {done.stderr}")
     expect_equal(
         sorted(line.split("-")[0] for line in marks.read_text().splitlines()),
         ["broken", "good.check"],
@@ -114,9 +114,9 @@ def a_daemon_that_is_imported_as_temporary_is_told_so_at_each_step(cluster):
     done = apply(db, more=f"update: {{deadline_ms: {int(1500 * cluster.slow)}}}\n")
     expect(done.returncode != 0 and "passes only by completing" in done.stderr, done)
     done = apply(db)
-    expect(done.returncode == 0 and "neither restarted nor moved" in done.stdout, done)
+    expect(done.returncode == 0 and "not be restarted or moved" in done.stdout, done)
     done = apply("--strict", "--permanent", web, db, more="update: {stable_ms: 0}\n")
-    expect(done.returncode == 0 and "neither restarted" not in done.stdout, done)
+    expect(done.returncode == 0 and "not be restarted" not in done.stdout, done)
     expect_equal(
         [child["spec"]["restart"] for child in cluster.children("state=running")],
         ["permanent"] * 2,

@@ -48,8 +48,8 @@ def the_lease_settings_change_on_a_running_cluster(cluster):
     for command, error in (
         ("cluster set --lease 1s", "--lease must be between 2s and 5m"),
         ("cluster set --lease 6m", "--lease must be between 2s and 5m"),
-        ("cluster set --max-outage 8d", "--max-outage must be at most 7d"),
-        ("maintenance on --for 25h", "--for must be at most 24h"),
+        ("cluster set --max-outage 8d", "--max-outage must not exceed 7d"),
+        ("maintenance on --for 25h", "--for must not exceed 24h"),
     ):
         said = run(cluster, *command.split(), code=USAGE)
         expect(error in said, said)

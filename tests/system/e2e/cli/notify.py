@@ -134,7 +134,7 @@ def a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
 @scenario(seconds=90, closed=True, servers=1, agents=0)
 def an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
     for arguments, complaint in (
-        (("--state", "s"), "give either"),
+        (("--state", "s"), "specify either"),
         (("--state", "s", "--webhook-file", cluster.token_file), "--webhook-file"),
         (("--state", "/", "--", "true"), "--state"),
         (("--", "true"), "--state is required"),

@@ -116,7 +116,7 @@ def commands_take_a_service_for_all_of_its_replicas(cluster):
             [child["state"] for child in cluster.children()], ["stopped"] * 2, "after stop"
         )
         expect(
-            "no replica has run it" in apply(cluster, CONFLICT, web(2, count=2)),
+            "the new revision has not run" in apply(cluster, CONFLICT, web(2, count=2)),
             "an untried release",
         )
         check(cluster, DONE, "start", "web")

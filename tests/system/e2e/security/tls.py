@@ -274,11 +274,11 @@ def check_own_files(cluster, foreign):
             advice = cluster.run(*options, "status").stdout
             expect("check --cacert" in advice, f"the advice of brood status: {advice}")
     for words, *arguments in (
-        ("never replaced", "ca"),
-        ("give one of", "cert"),
-        ("a name has", "cert", "--agent", "../x"),
-        ("only for --server", "cert", "--agent", "n1", "--host", "127.0.0.1"),
-        ("for roles", "cert", "--server", "3", "--host", "server-1.brood"),
+        ("never overwritten", "ca"),
+        ("exactly one of", "cert"),
+        ("invalid name", "cert", "--agent", "../x"),
+        ("requires --server", "cert", "--agent", "n1", "--host", "127.0.0.1"),
+        ("are reserved", "cert", "--server", "3", "--host", "server-1.brood"),
     ):
         expect_refused(cluster, words, "tls", *arguments, "--dir", authority.directory)
     expect_equal(

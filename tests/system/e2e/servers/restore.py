@@ -281,7 +281,7 @@ def a_restore_overwrites_nothing(cluster):
         pass
     refused = restore(cluster, file, server)
     expect(
-        refused.returncode == 1 and "is not empty: it has 'mine'" in refused.stderr,
+        refused.returncode == 1 and "is not empty: it contains 'mine'" in refused.stderr,
         f"restore beside something: {refused}",
     )
     os.unlink(os.path.join(server.directory, "mine"))
