@@ -200,12 +200,12 @@ static bool may_run(struct trial *trial, const Brood__ChildSpec *spec,
     const char *user = privileged != NULL ? "root" : spec->user;
     if (token_allows_user(trial->token, subject, user)) return true;
     const char *why = privileged == NULL   ? ""
-                      : spec->user == NULL ? ": without 'user' it runs as the agent does"
+                      : spec->user == NULL ? ": without 'user', the child runs as the agent's user"
                                            : ": this field uses the agent's privileges";
-    return fault_set(
-        trial->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
-        "the token '%s' would need the right 'deploy' as the user '%s' for the child '%s'%s",
-        trial->token->name, user, spec->name, why);
+    return fault_set(trial->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
+                     "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' "
+                     "for the child '%s'%s",
+                     trial->token->name, user, spec->name, why);
 }
 
 /* The change of the active deployment that writes this name, or NULL. */
@@ -322,10 +322,11 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
     message_autofree Brood__ChildSpec *spec = spec_unpack(present);
     const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
     return token_allows_user(trial->token, &subject, user) ||
-           fault_set(trial->fault, FAULT_FORBIDDEN, "",
-                     "the token '%s' would need the right 'deploy' as the user '%s' to change the "
-                     "child '%s', whose present or pending spec needs that",
-                     trial->token->name, user, name);
+           fault_set(
+               trial->fault, FAULT_FORBIDDEN, "",
+               "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' to "
+               "change the child '%s', because its current or pending spec requires that user",
+               trial->token->name, user, name);
 }
 
 /* A write would end the rollout, and inherit the secrets that this was to give the name. */
@@ -673,7 +674,8 @@ static bool may_revoke(struct trial *trial, const char *id)
     return may_administer(trial, record->token->rules, record->token->n_rules) &&
            (token_outlasts(trial->token, record->token) ||
             fault_set(trial->fault, FAULT_FORBIDDEN, "",
-                      "the token '%s' expires before the one that it would revoke",
+                      "permission denied: the token '%s' cannot revoke a token that expires later "
+                      "than itself",
                       trial->token->name));
 }
 
@@ -685,7 +687,8 @@ static bool may_confirm_tokens(struct trial *trial)
         if (token_revision(other->token) < state_era(trial->state).index &&
             !token_outlasts(trial->token, other->token))
             return fault_set(trial->fault, FAULT_FORBIDDEN, "/confirm_tokens",
-                             "the token '%s' expires before one that it would confirm",
+                             "permission denied: the token '%s' cannot confirm a token that "
+                             "expires later than itself",
                              trial->token->name);
     }
     return true;
@@ -780,7 +783,8 @@ bool access_command(const struct state *state, const Brood__Command *command, st
     if (token->kind != BROOD__TOKEN__KIND__USER) {
         return g_strcmp0(node_of(command, token->kind), token->name) == 0 ||
                fault_set(fault, FAULT_FORBIDDEN, "",
-                         "the token is good only for the agent of node '%s'", token->name);
+                         "permission denied: the token is valid only for the agent of node '%s'",
+                         token->name);
     }
     bool depends_on_lifetime = command->kind_case == BROOD__COMMAND__KIND_REVOKE_TOKEN ||
                                command->kind_case == BROOD__COMMAND__KIND_PUT_CLUSTER;

@@ -134,5 +134,5 @@ const char *blobs_check_invariants(const struct state *state)
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;
     blobs_free(again);
-    return same ? NULL : "a blob is named more or less often than is counted";
+    return same ? NULL : "a blob's reference count is wrong";
 }

@@ -37,10 +37,13 @@ const char *binding_refuses(const struct child_record *child, const struct node_
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL) return NULL;
     if (binding->rebind && child->rare->move_to != NULL)
-        return strcmp(child->rare->move_to, node->name) == 0 ? NULL : "it is rebound elsewhere";
+        return strcmp(child->rare->move_to, node->name) == 0
+                   ? NULL
+                   : "it is being rebound to another node";
     bool has_its_name = strcmp(binding->node, node->name) == 0;
     if (binding->rebind)
-        return has_its_name && child->spec->follows == NULL ? "it is moved away from there" : NULL;
+        return has_its_name && child->spec->follows == NULL ? "it is being moved off that node"
+                                                            : NULL;
     if (!has_its_name) return "its data is on another node";
     return data_is_on(binding, node) ? NULL : "reinstalled since it had the data";
 }
@@ -61,20 +64,21 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding->rebind)
-        return g_strdup_printf("it is to be rebound to '%s', which is unavailable (%s); 'brood "
-                               "move %s NODE --rebind' chooses another node",
+        return g_strdup_printf("waiting to be rebound to '%s', which is unavailable (%s); run "
+                               "'brood move %s NODE --rebind' to choose another node",
                                child->rare->move_to, refusal, child->name);
     if (node != NULL && !data_is_on(binding, node))
         return g_strdup_printf("its data was on '%s', but that node has been reinstalled or its "
                                "agent has a new data directory; check or restore the data, then "
-                               "'brood move %s %s --rebind' starts it with whatever is there",
+                               "run 'brood move %s %s --rebind' to start it with that data",
                                node->name, child->name, node->name);
-    g_autofree char *remedy = node == NULL ? g_strdup("")
-                              : node->draining && !node_is_gone(node)
-                                  ? g_strdup_printf(" 'brood undrain %s' starts it;", node->name)
-                                  : g_strdup(" it starts once that is resolved;");
-    return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s 'brood move %s "
-                           "--rebind' starts it on another node, without that data",
+    g_autofree char *remedy =
+        node == NULL ? g_strdup("")
+        : node->draining && !node_is_gone(node)
+            ? g_strdup_printf(" run 'brood undrain %s' to start it;", node->name)
+            : g_strdup(" it starts once that is resolved;");
+    return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood move %s "
+                           "--rebind' to start it on another node without that data",
                            binding->node, refusal, remedy, child->name);
 }
 
@@ -103,7 +107,7 @@ static void note_left_behind(struct state *state, const struct child_record *nex
 {
     if (node == NULL || strcmp(node, next->node) == 0) return;
     g_autofree char *reason =
-        g_strdup_printf("%s on '%s': brood moves no data%s", what, node,
+        g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
                         next->spec->bound ? "" : ", and placement.bind_to_data is not true");
     state_note_child(state, next, "data_left_behind", reason);
 }
@@ -261,7 +265,7 @@ GPtrArray *data_snapshot(const struct state *state)
 const char *data_restore(struct state *state, const Brood__SnapshotDataLocation *retained)
 {
     if (g_hash_table_contains(state->retained->by_name, retained->name))
-        return "a data location comes twice";
+        return "duplicate data location";
     add_retained(state->retained, message_copy(&retained->base));
     return NULL;
 }
@@ -332,7 +336,7 @@ static bool audit_child(const struct child_record *child, void *data)
         !data_is_on(child->rare->data, state_node(state, child->node)))
         audit->broken = "a bound child is on another node than its data";
     if (g_hash_table_contains(state->retained->by_name, child->name))
-        audit->broken = "a child has the data location of a removed one besides its own";
+        audit->broken = "a child also has the data location of a removed child";
     audit->awaiting += child_awaits_data(child);
     return audit->broken == NULL;
 }
@@ -342,6 +346,6 @@ const char *data_check_invariants(const struct state *state)
     struct audit audit = {.state = state};
     state_each_child(state, NULL, audit_child, &audit);
     if (audit.broken == NULL && audit.awaiting != state->awaiting_data)
-        return "more or fewer children wait for their data than are counted";
+        return "the count of children waiting for their data is wrong";
     return audit.broken;
 }

@@ -87,20 +87,20 @@ bool state_may_place(const struct state *state, const struct child_record *child
     if (state->era.settling) {
         g_snprintf(reason, reason_size,
                    "the cluster was recovered from an older copy: nothing is started until the "
-                   "leases of before are over");
+                   "earlier leases have expired");
         return false;
     }
     const char *stray = stray_node(state, child);
     if (stray != NULL) {
         g_snprintf(reason, reason_size,
-                   "a process of it from before the recovery is being killed on '%s'", stray);
+                   "its process from before the recovery is being killed on '%s'", stray);
         return false;
     }
     const struct node_record *holder = may_be_held_by(state, child);
     if (holder == NULL) return true;
     g_snprintf(reason, reason_size,
-               "it may still run on '%s', of which nothing was heard since the recovery: its "
-               "partition policy is hold",
+               "it may still run on '%s', which has not reported since the recovery: its partition "
+               "policy is hold",
                holder->name);
     return false;
 }

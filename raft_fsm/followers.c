@@ -61,13 +61,16 @@ char *state_target_absence(const struct state *state, const char *target)
     const char *why = "has no node yet";
     if (child == NULL)
         why = state_service(state, target) != NULL ? "is a service, not a child" : "does not exist";
-    else if (has_endless_chain(state, child)) why = "is part of a cycle or of too long a chain";
+    else if (has_endless_chain(state, child))
+        why = "is part of a same_node_as cycle or of a chain that is too long";
     else if (child->state == BROOD__CHILD_STATE__COMPLETED) why = "has completed";
-    else if (child->state == BROOD__CHILD_STATE__SCHEDULED) why = "waits for its next due time";
+    else if (child->state == BROOD__CHILD_STATE__SCHEDULED)
+        why = "is waiting for its next due time";
     else if (child->state == BROOD__CHILD_STATE__FAILED) why = "has failed";
     else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) why = "is stopped";
     else if (child->node != NULL) why = "is about to be stopped or moved";
-    else if (child->rare->turn == TURN(WAITS)) why = "waits for the siblings that start before it";
+    else if (child->rare->turn == TURN(WAITS))
+        why = "is waiting for the siblings that start before it";
     return g_strdup_printf(REFUSAL_FOLLOWS " '%s', which %s", target, why);
 }
 

@@ -68,7 +68,7 @@ static void apply_kind(struct state *state, const Brood__Command *command,
     case BROOD__COMMAND__KIND__NOT_SET: break;
     default: break;
     }
-    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this kind of command is not known here");
+    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "unknown kind of command");
 }
 
 /* ------------------------------------------------------------- idempotency */
@@ -91,9 +91,10 @@ static bool is_timely(const struct state *state, const Brood__Command *command, 
 {
     if (!command->has_received_revision || command->received_revision >= state->forgotten_revision)
         return true;
-    return fault_set(fault, FAULT_UNAVAILABLE, "",
-                     "this request did nothing: it was held up between two servers for so long "
-                     "that an earlier one with its Idempotency-Key may have been forgotten");
+    return fault_set(
+        fault, FAULT_UNAVAILABLE, "",
+        "this request was not applied: it was delayed between two servers for so long that the "
+        "record of an earlier request with its Idempotency-Key may have expired");
 }
 
 /* True if the key was, or may have been, used before. `result` then holds the response. */
@@ -246,7 +247,7 @@ void state_try(const struct state *state, const Brood__Command *command,
     case KIND(RESEAL_SECRETS): check_reseal_secrets(state, command->reseal_secrets, result); return;
     case KIND(REBALANCE): return; /* nothing stands against it */
     default:
-        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command cannot be tried");
+        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command does not support a dry run");
         return;
     }
 }
@@ -255,23 +256,25 @@ bool check_condition(const Brood__Condition *condition, uint64_t modify_index, s
 {
     if (condition == NULL) return true;
     if (condition->absent && modify_index != 0) {
-        return fault_set(fault, FAULT_PRECONDITION, "",
-                         "it exists already, and the request asks that it does not");
+        return fault_set(
+            fault, FAULT_PRECONDITION, "",
+            "the resource already exists, but the request requires that it does not exist");
     }
     if (condition->present && modify_index == 0) {
         return fault_set(fault, FAULT_PRECONDITION, "",
-                         "it does not exist, and the request asks that it does");
+                         "the resource does not exist, but the request requires that it exists");
     }
     if (condition->has_modify_index && condition->modify_index != modify_index) {
         return modify_index == 0
-                   ? fault_set(
+                   ? fault_set(fault, FAULT_PRECONDITION, "",
+                               "the resource does not exist, but the request expects index "
+                               "%" G_GUINT64_FORMAT,
+                               condition->modify_index)
+                   : fault_set(
                          fault, FAULT_PRECONDITION, "",
-                         "it does not exist, and the request asks for index %" G_GUINT64_FORMAT,
-                         condition->modify_index)
-                   : fault_set(fault, FAULT_PRECONDITION, "",
-                               "it has changed: the request asks for index %" G_GUINT64_FORMAT
-                               ", but it is at %" G_GUINT64_FORMAT,
-                               condition->modify_index, modify_index);
+                         "the resource has changed: the request expects index %" G_GUINT64_FORMAT
+                         ", but the current index is %" G_GUINT64_FORMAT,
+                         condition->modify_index, modify_index);
     }
     return true;
 }
@@ -373,7 +376,7 @@ bool state_apply_entry(struct state *state, const uint8_t *entry, size_t size,
     } else {
         state->revision += 1;
         result->revision = state->revision;
-        fault_set(&result->fault, FAULT_CONFLICT, "", "this command has been applied before");
+        fault_set(&result->fault, FAULT_CONFLICT, "", "this command has already been applied");
     }
     arena_end(&arena); /* the state has copied what it keeps */
     return true;

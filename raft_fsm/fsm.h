@@ -82,7 +82,8 @@ struct fsm_hooks {
 /* The error for an entry or a snapshot of a newer format (format.h). It does not mean damage. */
 #define FSM_TOO_NEW RAFT_INVALID
 #define FSM_TOO_NEW_TEXT                                                                           \
-    "it is of a newer release of brood than this one, which does not understand it: install that"
+    "it was written by a newer release of brood, in a format that this release cannot read: "      \
+    "install the newer release"
 
 struct fsm;
 struct raft_fsm;

@@ -26,36 +26,36 @@ const char *child_check_invariants(const struct child_record *child)
 {
     const char *of_runs = runs_check_invariants(child);
     if (of_runs != NULL) return of_runs;
-    if (child->generation == 0) return "a child without a generation";
+    if (child->generation == 0) return "a child has no generation";
     const char *broken = schedule_check_invariants(child);
     if (broken != NULL) return broken;
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
-        return "a child that is being removed is wanted to run";
+        return "a child that is being removed has the desired state running";
     if (child->rare->given_up != NULL && child->node == NULL)
         return "a child that was given up has no node, and has not failed";
     if ((unsigned)child->rare->turn > TURN(STARTS) ||
         (child->rare->turn != TURN(NONE) && !child->ordered))
-        return "a child has a turn, though its supervisor knows no order";
+        return "a child has a turn, but its supervisor does not order its children";
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
     if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
         return "a handed-over state has no index";
     if (child->rare->handoff_index != 0 && (child->node == NULL || child->want_down ||
                                             child->rare->handoff_index > child->wanted_index)) {
-        return "a child is asked for its state that is not there, or is stopping";
+        return "a handoff is requested from a child that has no node or is stopping";
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
-        return "a child waits for artifacts that is not there, or is stopping";
+        return "a child that has no node or is stopping is waiting for artifacts";
     if (child->rare->move_waits &&
         (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
-        return "a child waits to be moved that is not there, or is leaving already";
+        return "a child that has no node or is already leaving is waiting to be moved";
     if (child->rare->pinned_node != NULL && child->node != NULL &&
         strcmp(child->rare->pinned_node, child->node) != 0)
         return "a replica of a per-node service is on another node than its own";
     if (child->no_node_fits && child->state != BROOD__CHILD_STATE__PENDING)
-        return "no node fits a child that is not pending";
+        return "no_node_fits is set for a child that is not pending";
     if (child->node == NULL) {
-        if (child->want_down) return "a child is stopping nowhere";
+        if (child->want_down) return "a child is stopping but has no node";
         if (child->memory_bytes != 0 && !child_wants_to_run(child))
             return "memory is reserved for a child that is not to run";
         if (child->pid != 0) return "a child has a pid but no node";
@@ -70,10 +70,10 @@ const char *child_check_invariants(const struct child_record *child)
     if (child->epoch == 0 || child->wanted_index < child->epoch)
         return "an assignment is older than its epoch";
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED && !child->want_down)
-        return "a child that should be stopped is wanted on its node";
+        return "a child's desired state is stopped, but its node was not told to stop it";
     if (child->state == BROOD__CHILD_STATE__PENDING ||
         child->state == BROOD__CHILD_STATE__STOPPED || child->state == BROOD__CHILD_STATE__LOST) {
-        return "a child has a node, and a state that says otherwise";
+        return "a child has a node, but its state implies that it has none";
     }
     return NULL;
 }
@@ -91,7 +91,7 @@ static void audit_groups(struct audit *audit, const struct child_record *child)
     g_autoptr(GPtrArray) groups = child_groups(child);
     for (guint i = 0; i < groups->len; i++)
         if (!groups_has(audit->state->groups, groups->pdata[i], child))
-            audit->broken = "a group's members are not the state's";
+            audit->broken = "a group's member index does not match the state";
     audit->members += groups->len;
 }
 
@@ -102,7 +102,7 @@ static void audit_placement(struct audit *audit, const struct child_record *chil
     void *indexed = NULL;
     audit->followers += 1;
     if (!g_tree_lookup_extended(audit->state->followers, child, &indexed, NULL) || indexed != child)
-        audit->broken = "a target's followers are not the state's";
+        audit->broken = "a target's follower index does not match the state";
 }
 
 static bool audit_child(const struct child_record *child, void *data)
@@ -115,21 +115,21 @@ static bool audit_child(const struct child_record *child, void *data)
     audit->broken = child_check_invariants(child);
     if (audit->broken != NULL) return false;
     if (slot == NULL || slot->record != child) {
-        audit->broken = "a child's name does not lead to it";
+        audit->broken = "a child is missing from the name index";
     } else if (supervisor == NULL) {
-        audit->broken = "a child belongs to a supervisor that is not there";
+        audit->broken = "a child belongs to a supervisor that does not exist";
     } else if (name_set_get(supervisor->children, child->name) != slot->name) {
-        audit->broken = "a supervisor's children are not the state's";
+        audit->broken = "a supervisor's child index does not match the state";
     } else if (child->spec->service != NULL && !child->removing &&
                state_service_of(state, child) == NULL) {
-        audit->broken = "a replica belongs to a service that is not there";
+        audit->broken = "a replica belongs to a service that does not exist";
     } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
-        audit->broken = "a child does not know its supervisor's strategy";
+        audit->broken = "a child does not match its supervisor's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
         audit->broken = "a child has a turn but no siblings restart";
     } else if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
                supervisor->record->step == SIBLINGS_STARTING) {
-        audit->broken = "a child runs that its siblings think has stopped";
+        audit->broken = "a child has a node while it is waiting for its turn to start";
     } else if (child->rare->turn != TURN(NONE) && child->node == NULL &&
                (child->rare->ended_at_ms != 0 ||
                 child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
@@ -142,11 +142,11 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a child is newer than the state";
     } else if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
-        if (node == NULL) audit->broken = "a child runs on a node that is not there";
+        if (node == NULL) audit->broken = "a child runs on a node that does not exist";
         else if (g_tree_lookup(node->assigned, slot) != slot)
-            audit->broken = "a node's assignments are not the state's";
+            audit->broken = "a node's assignment index does not match the state";
         else if (child->wanted_index > node->wanted_index)
-            audit->broken = "a node's newest assignment is not its newest";
+            audit->broken = "a child's wanted_index is newer than its node's";
         audit->assigned += 1;
     }
     audit->supervised += 1;
@@ -216,7 +216,7 @@ static bool audit_name(const struct name_record *record, uint64_t refreshed_inde
     const uint64_t revision = state_revision(audit->state);
     audit->names += 1;
     if (state_child(audit->state, record->name) != NULL) {
-        audit->broken = "a name is a child's and registered besides";
+        audit->broken = "a registered name is also the name of a child";
     } else if (record->create_index > record->modify_index ||
                record->modify_index > refreshed_index || refreshed_index > revision) {
         audit->broken = "a name is newer than its last refresh, or than the state";
@@ -255,22 +255,21 @@ const char *state_check_invariants(const struct state *state)
     if (g_hash_table_size(state->names) != state_child_count(state))
         return "there are names without a child";
     if (audit.assigned != 0 || audit.supervised != 0)
-        return "the indexes hold more or fewer children than the state";
+        return "the number of indexed children does not match the state";
     if (audit.overlapping != state->overlapping)
-        return "more or fewer children may live twice than are counted";
-    if (audit.apart != state->apart)
-        return "more or fewer children keep apart from others than are counted";
+        return "the count of children that may run twice is wrong";
+    if (audit.apart != state->apart) return "the count of children with apart_from is wrong";
     if (audit.followers != (size_t)g_tree_nnodes(state->followers))
-        return "more or fewer children follow others than are indexed";
+        return "the index of children with same_node_as has the wrong size";
     if (audit.schedules != (size_t)g_tree_nnodes(state->schedules) ||
         audit.schedule_errors != state->schedule_errors)
-        return "more or fewer children have a schedule than are indexed";
+        return "the index of children with a schedule has the wrong size";
     if (!memory_sums_equal(memory, state->memory))
         return "the memory that is committed on a node is not the sum of its children's";
     if (audit.members != groups_member_total(state->groups))
-        return "the groups hold more or fewer members than the state";
+        return "the number of group members does not match the state";
     if (audit.names != state_name_count(state))
-        return "the order of refreshes holds more or fewer names than the state";
+        return "the number of names in the refresh order does not match the state";
     if (state->era.index > state->revision) return "its era is newer than the state";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
     return deployments_check_invariants(state);

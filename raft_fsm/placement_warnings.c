@@ -42,7 +42,7 @@ static void check_node_names(const struct state *state, const struct constraint 
         g_strsplit(constraint->value, ",", constraint->kind == CONSTRAINT_IN ? -1 : 1);
     for (char **name = names; *name != NULL; name++)
         if (state_node(state, g_strstrip(*name)) == NULL)
-            add_once(warnings, g_strdup_printf("there is no node '%s'", *name));
+            add_once(warnings, g_strdup_printf("node '%s' not found", *name));
 }
 
 static void check_constraints(struct node_survey *survey, char *const *texts, size_t count,

@@ -510,5 +510,5 @@ bool state_no_child(const struct state *state, const char *name, const char *fie
     const char *hint = state_service(state, name) != NULL ? ": it is the name of a service"
                        : state_node(state, name) != NULL  ? ": it is the name of a node"
                                                           : "";
-    return fault_set(fault, FAULT_NOT_FOUND, field, "there is no child '%s'%s", name, hint);
+    return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
 }

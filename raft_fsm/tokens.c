@@ -73,8 +73,8 @@ bool state_check_bootstrap(const struct state *state, struct fault *fault)
 {
     return !state->tokens->bootstrapped ||
            fault_set(fault, FAULT_CONFLICT, "",
-                     "the first admin token has been made already; if all are lost, run 'brood "
-                     "server recover-token' on a server's machine");
+                     "the first admin token has already been created; if all admin tokens are "
+                     "lost, run 'brood server recover-token' on a server's machine");
 }
 
 uint64_t state_tokens_index(const struct state *state)
@@ -119,10 +119,10 @@ const struct token_record *state_store_token(struct state *state, const Brood__T
 const char *state_restore_token(struct state *state, const Brood__SnapshotToken *kept)
 {
     if (kept->token->id == NULL || state_token(state, kept->token->id) != NULL)
-        return "a token has no id of its own";
+        return "a token's id is missing or duplicated";
     if (kept->sha256 != NULL &&
         (!token_hash_is_valid(kept->sha256) || state_token_by_hash(state, kept->sha256) != NULL))
-        return "a token has no hash of its own";
+        return "a token's hash is invalid or duplicated";
     state_store_token(state, kept->token, kept->sha256 != NULL ? kept->sha256 : "");
     return NULL;
 }
@@ -137,14 +137,14 @@ const char *tokens_check_invariants(const struct state *state)
         if ((unsigned)token->kind > BROOD__TOKEN__KIND__NODE ||
             (token->kind == BROOD__TOKEN__KIND__USER) != (token->n_rules > 0) ||
             !token_check_rules(token->rules, token->n_rules, NULL))
-            return "a token's rules do not fit its kind";
+            return "a token's rules do not match its kind";
         if ((token->kind == BROOD__TOKEN__KIND__NODE) !=
             (state_node_token(state, token->name) == record))
-            return "a token's id does not fit its kind";
+            return "a token's id does not match its kind";
         if (record->hash[0] == '\0' && !token->has_revoked_at) return "a token has no hash";
         hashed += record->hash[0] != '\0';
     }
     return hashed == g_hash_table_size(state->tokens->by_hash)
                ? NULL
-               : "there are more or fewer hashes than tokens";
+               : "the number of hashes does not match the number of tokens";
 }

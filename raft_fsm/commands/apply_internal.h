@@ -211,7 +211,7 @@ void sibling_restart_end(struct state *state, const char *supervisor);
 void sibling_restarts_advance(struct state *state);
 
 /* ---- handoff.c */
-#define REASON_STOPPED "it was asked to stop"
+#define REASON_STOPPED "stop requested"
 #define MOVE_REASON_MOVE "it is being moved"
 #define MOVE_REASON_DRAIN "its node is being drained"
 /* Begins to move the child off its node: requests the process's state if possible, or else

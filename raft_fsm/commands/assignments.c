@@ -38,7 +38,7 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     next->rare->ended_at_ms = state->at_ms;
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     g_autofree char *text =
-        stays ? g_strdup_printf("%s; 'brood restart %s' tries again", reason, next->name)
+        stays ? g_strdup_printf("%s; run 'brood restart %s' to try again", reason, next->name)
               : g_strdup(reason);
     shared_string_set(&next->reason, text);
     string_set(&next->rare->given_up, NULL);
@@ -97,11 +97,11 @@ static void release_by_status(struct state *state, struct child_record *next,
     const char *reason = next->reported_reason;
     if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
         if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
-            child_give_up(state, next, "it was stopped when its node's lease ended");
+            child_give_up(state, next, "stopped because its node's lease expired");
             return;
         }
         next->state = BROOD__CHILD_STATE__LOST;
-        shared_string_set(&next->reason, "it was stopped when its node's lease ended");
+        shared_string_set(&next->reason, "stopped because its node's lease expired");
         consequence->restart = next->ordered;
         return;
     }
@@ -151,7 +151,7 @@ static void release_with_node(struct state *state, struct child_record *next,
                               struct consequence *consequence)
 {
     g_autofree char *reason = g_strdup_printf(
-        why == RELEASE_NODE_LOST ? "its node '%s' was lost" : "its node '%s' has restarted or gone",
+        why == RELEASE_NODE_LOST ? "its node '%s' was lost" : "its node '%s' has restarted or left",
         node);
     next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
@@ -204,7 +204,7 @@ static void release_with_siblings(struct state *state, struct child_record *next
         const struct supervisor_record *supervisor =
             state_supervisor(state, next->spec->supervisor);
         g_autofree char *reason =
-            g_strdup_printf("waits for its turn to start: %s", supervisor->restart_reason);
+            g_strdup_printf("waiting for its turn to start: %s", supervisor->restart_reason);
         next->state = BROOD__CHILD_STATE__PENDING;
         next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
         shared_string_set(&next->reason, reason);
@@ -265,7 +265,7 @@ static struct child_record *without_node(struct state *state, const struct child
         handoff_apply_end(state, next, status);
     }
     data_apply_end(next, status);
-    handoff_give_up(state, next, "its node was lost before it answered");
+    handoff_give_up(state, next, "its node was lost before the child responded");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_set_prefetch(next, NULL);
@@ -394,11 +394,11 @@ bool check_report(const struct state *state, const Brood__Report *command,
     const struct node_record *node = state_node(state, command->node);
     if (node == NULL || node->session != command->report->session) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/session",
-                         "this session of node '%s' is over: register again", command->node);
+                         "this session of node '%s' has ended: register again", command->node);
     }
     if (node_is_gone(node)) {
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "node '%s' was given up: register again", command->node);
+                         "node '%s' is lost or has left: register again", command->node);
     }
     for (size_t i = 0; i < command->report->n_children; i++) {
         const Brood__ChildStatus *status = command->report->children[i];
@@ -407,7 +407,7 @@ bool check_report(const struct state *state, const Brood__Report *command,
                              status->name);
         if (!status->ended && !is_state_of_live(status->state)) {
             return fault_set(&result->fault, FAULT_INVALID, "/children",
-                             "'%s' cannot be %s while its assignment goes on", status->name,
+                             "'%s' cannot be %s while its assignment is active", status->name,
                              json_enum_name(&brood__child_state__descriptor, (int)status->state));
         }
     }

@@ -18,7 +18,7 @@ bool check_put_blob(const struct state *state, const Brood__PutBlob *command,
     }
     if (g_tree_nnodes(state->blobs->records) < LIMIT_BLOBS) return true;
     return fault_set(&result->fault, FAULT_LIMIT, "",
-                     "the cluster has %d blobs, and no more are allowed", LIMIT_BLOBS);
+                     "the cluster has reached the limit of %d blobs", LIMIT_BLOBS);
 }
 
 void apply_put_blob(struct state *state, const Brood__PutBlob *command, struct apply_result *result)
@@ -42,12 +42,12 @@ bool check_delete_blob(const struct state *state, const Brood__DeleteBlob *comma
 {
     const Brood__Blob *blob = state_blob(state, command->sha256);
     if (blob == NULL)
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no blob %.64s",
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "blob %.64s not found",
                          command->sha256);
     if (!check_condition(command->condition, blob->modify_index, &result->fault)) return false;
     if (!state_uses_blob(state, blob->sha256)) return true;
     return fault_set(&result->fault, FAULT_CONFLICT, "",
-                     "the blob %.12s is named by a generation that runs, or may be returned to",
+                     "blob %.12s is in use by a generation that is running or is kept for rollback",
                      blob->sha256);
 }
 
@@ -69,8 +69,8 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
         if (sum == NULL || state_blob(state, sum) != NULL) continue;
         g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
         return fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
-                         "'%s' names the blob %.64s, which the cluster does not have: 'brood push' "
-                         "the file first",
+                         "'%s' refers to blob %.64s, which was not found: upload the file with "
+                         "'brood push' first",
                          spec->name, sum);
     }
     return true;

@@ -21,10 +21,11 @@ void child_settle(const struct state *state, struct child_record *next)
     const struct node_record *node = state_node(state, next->node);
     if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
         node->state == BROOD__NODE_STATE__NODE_LOST) {
-        const char *what = node->state == BROOD__NODE_STATE__NODE_SILENT
-                               ? "silent, so it is not known whether it still runs"
-                           : next->held ? "lost; it is held there until its end is proven"
-                                        : "lost";
+        const char *what =
+            node->state == BROOD__NODE_STATE__NODE_SILENT
+                ? "silent, so it is unknown whether the child is still running"
+            : next->held ? "lost; the child is held there until it is confirmed to have stopped"
+                         : "lost";
         g_autofree char *reason = g_strdup_printf("its node '%s' is %s", node->name, what);
         next->state = BROOD__CHILD_STATE__UNKNOWN;
         shared_string_set(&next->reason, reason);
@@ -33,7 +34,7 @@ void child_settle(const struct state *state, struct child_record *next)
     if (next->want_down) {
         /* Keep the reason for the stop, unless the node's silence has overwritten it. */
         if (next->state == BROOD__CHILD_STATE__UNKNOWN)
-            shared_string_set(&next->reason, "it was to be stopped while its node was silent");
+            shared_string_set(&next->reason, "stop requested while its node was silent");
         next->state = BROOD__CHILD_STATE__STOPPING;
         if (next->unkillable) shared_string_set(&next->reason, next->reported_reason);
         return;
@@ -50,7 +51,7 @@ void child_settle(const struct state *state, struct child_record *next)
         g_autofree char *reason = prefetch_reason(next);
         shared_string_set(&next->reason, reason);
     } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
-        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but it is left to finish");
+        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
         g_autofree char *reason = move_wait_reason(state, next);
         shared_string_set(&next->reason, reason);
@@ -64,7 +65,7 @@ void child_settle(const struct state *state, struct child_record *next)
 
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
 {
-    handoff_give_up(state, next, "it is stopped before it has answered");
+    handoff_give_up(state, next, "it was stopped before it responded");
     child_set_prefetch(next, NULL);
     child_end_move_wait(next);
     next->want_down = true;
@@ -124,7 +125,7 @@ bool check_cluster_room(const struct state *state, size_t count, const char *fie
     size_t total = state_child_count(state) + count;
     return count == 0 || total <= LIMIT_CHILDREN ||
            fault_set(fault, FAULT_LIMIT, field,
-                     "the cluster would have %zu children, and %d are allowed", total,
+                     "the cluster would have %zu children, which exceeds the limit of %d", total,
                      LIMIT_CHILDREN);
 }
 
@@ -153,8 +154,9 @@ static bool check_no_run(const struct child_record *old, const Brood__ChildSpec 
     if (is_replaced && child_queued_run(old) == NULL && spec_needs_restart(before, spec))
         return true;
     return fault_set(fault, FAULT_CONFLICT, "",
-                     "run %" G_GUINT64_FORMAT " of '%s' has not ended: not run again", run->number,
-                     old->name);
+                     "run %" G_GUINT64_FORMAT
+                     " of '%s' is still in progress; no new run was started",
+                     run->number, old->name);
 }
 
 static bool may_put(const struct state *state, const Brood__PutChild *command,
@@ -166,7 +168,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     bool creates = old == NULL || old->removing;
     if (old != NULL) result->child = child_ref(old);
     if (!creates && command->create_only)
-        return fault_set(fault, FAULT_EXISTS, "/name", "the name '%s' is taken", old->name);
+        return fault_set(fault, FAULT_EXISTS, "/name", "child '%s' already exists", old->name);
     if (!check_condition(command->condition, old != NULL ? old->modify_index : 0, fault) ||
         !check_not_managed(old, "", fault))
         return false;
@@ -176,11 +178,12 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (command->begins_run && !creates && !check_no_run(old, spec, fault)) return false;
     if (command->begins_run && spec->schedule != NULL)
         return fault_set(fault, FAULT_INVALID, "/schedule",
-                         "a job with a schedule is written with PUT, and run with /trigger");
+                         "a job with a schedule cannot be run this way: create it with PUT, and "
+                         "run it with /trigger");
     if (spec->service != NULL)
         return fault_set(
             fault, FAULT_INVALID, "/service",
-            "this field is set by the servers; a 'count' in a manifest makes a service");
+            "this field is set by the servers; to create a service, set 'count' in a manifest");
     struct room_request room = {.supervisor = spec->supervisor,
                                 .joining = old == NULL ||
                                            strcmp(old->spec->supervisor, spec->supervisor) != 0,
@@ -259,7 +262,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     if (next->rare->data != NULL) next->rare->data->rebind = false;
     child_reset_restarts(state, next);
     penalties_forget(state, next->name);
-    shared_string_set(&next->reason, "it starts once the removed child of this name has stopped");
+    shared_string_set(&next->reason, "waiting for the removed child of the same name to stop");
     return next;
 }
 
@@ -382,7 +385,7 @@ static void child_update(struct state *state, const struct child_record *old,
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
-    if (!spec->channel) handoff_drop_state(state, next, "it has no channel any more");
+    if (!spec->channel) handoff_drop_state(state, next, "it no longer has a channel");
     if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
     else update_assigned(state, next, step, restarts);
     runs_follow_spec(state, old, next, restarts);
@@ -466,8 +469,7 @@ static bool check_move_to(const struct state *state, const struct child_record *
 {
     const struct node_record *node = state_node(state, to);
     const char *constraint;
-    if (node == NULL)
-        return fault_set(fault, FAULT_NOT_FOUND, "/node", "there is no node '%s'", to);
+    if (node == NULL) return fault_set(fault, FAULT_NOT_FOUND, "/node", "node '%s' not found", to);
     const char *refusal = state_node_refuses(node, spec, &constraint);
     if (refusal == NULL && g_hash_table_contains(apart, to)) {
         refusal = "it keeps apart from";
@@ -478,10 +480,10 @@ static bool check_move_to(const struct state *state, const struct child_record *
         g_autofree char *shortage =
             memory_shortage_text(state_node_memory(state, node), child, child->spec->memory_bytes);
         return fault_set(fault, FAULT_CONFLICT, "/node",
-                         "'%s' cannot be moved to '%s': " REFUSAL_MEMORY ": %s", child->name, to,
+                         "cannot move '%s' to '%s': " REFUSAL_MEMORY ": %s", child->name, to,
                          shortage);
     }
-    return fault_set(fault, FAULT_CONFLICT, "/node", "'%s' cannot be moved to '%s': %s%s%s%s",
+    return fault_set(fault, FAULT_CONFLICT, "/node", "cannot move '%s' to '%s': %s%s%s%s",
                      child->name, to, refusal, constraint != NULL ? " '" : "",
                      constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
 }
@@ -491,11 +493,11 @@ static bool check_binding(const struct state *state, const struct child_record *
 {
     const Brood__DataLocation *binding = child_binding(child);
     if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
-    return fault_set(
-        fault, FAULT_CONFLICT, "/rebind",
-        "'%s' is bound to its data on '%s', and brood moves no data; 'brood move %s%s%s "
-        "--rebind' starts it with whatever data the new node has",
-        child->name, binding->node, child->name, to != NULL ? " " : "", to != NULL ? to : "");
+    return fault_set(fault, FAULT_CONFLICT, "/rebind",
+                     "'%s' is bound to its data on '%s', and brood does not move data; run 'brood "
+                     "move %s%s%s --rebind' to start it with whatever data the new node has",
+                     child->name, binding->node, child->name, to != NULL ? " " : "",
+                     to != NULL ? to : "");
 }
 
 /* This must be possible while the node of the data is unavailable, as it usually is then. */
@@ -514,22 +516,22 @@ static bool check_move(const struct state *state, const struct child_record *chi
     bool ends_wait = command->rebind && child_awaits_data(child);
     if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
     if (child->rare->pinned_node != NULL) {
-        return fault_set(
-            fault, FAULT_CONFLICT, "",
-            "'%s' cannot be moved: the service '%s' runs one replica on each node, and "
-            "this one belongs to '%s'",
-            child->name, child->spec->service, child->rare->pinned_node);
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot move '%s': the service '%s' runs one replica on each node, and "
+                         "this replica belongs to '%s'",
+                         child->name, child->spec->service, child->rare->pinned_node);
     }
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !ends_wait) {
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is temporary, and such a child is not moved", child->name);
+                         "cannot move '%s': it is temporary (restart: temporary)", child->name);
     }
     if (child->spec->follows != NULL) {
         const char *node = state_target_node(state, child->spec->follows);
         if (to != NULL ? g_strcmp0(to, node) != 0
                        : !follower_is_left_behind(state, child) && !ends_wait)
             return fault_set(fault, FAULT_CONFLICT, "",
-                             "'%s' runs on the same node as '%s': move that one, and it follows",
+                             "'%s' must run on the same node as '%s': move that child instead, and "
+                             "both will move",
                              child->name, child->spec->follows);
         to = node;
     }
@@ -545,7 +547,7 @@ static bool check_move(const struct state *state, const struct child_record *chi
             state_node_refuses(at.node, spec, NULL) == NULL &&
             state_memory_fits(state, at.node, child))
             return true;
-    return fault_set(fault, FAULT_CONFLICT, "", "no other node than '%s' fits '%s'", from,
+    return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' fits '%s'", from,
                      child->name);
 }
 
@@ -556,10 +558,10 @@ static bool check_reload(const struct state *state, const struct child_record *c
     if (!spec_can_reload(spec))
         return fault_set(
             fault, FAULT_CONFLICT, "",
-            "'%s' cannot be reloaded: its spec has neither reload.signal nor reload.commands",
+            "cannot reload '%s': its spec has neither reload.signal nor reload.commands",
             child->name);
     if (child->node != NULL && node_is_too_old(state_node(state, child->node), child->spec->level))
-        return fault_set(fault, FAULT_CONFLICT, "", "'%s' cannot be reloaded: " REFUSAL_OLD_AGENT,
+        return fault_set(fault, FAULT_CONFLICT, "", "cannot reload '%s': " REFUSAL_OLD_AGENT,
                          child->name);
     if (child->state == BROOD__CHILD_STATE__RUNNING) return true;
     return fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s", child->name,
@@ -611,13 +613,13 @@ static const char *apply_start(struct state *state, const struct child_record *o
     }
     if (is_waiting_locally(old)) { /* a new epoch starts at once, without the rest of the wait */
         child_reset_restarts(state, next);
-        shared_string_set(&next->reason, "it was asked to start");
+        shared_string_set(&next->reason, "start requested");
         child_want_down(state, next, -1);
         return "start";
     }
     if (old->rare->given_up != NULL) { /* it starts once it has stopped */
         child_reset_restarts(state, next);
-        shared_string_set(&next->reason, "it was asked to start");
+        shared_string_set(&next->reason, "start requested");
         return "start";
     }
     return old->desired == BROOD__DESIRED__DESIRED_RUNNING ? NULL : "start";
@@ -645,7 +647,7 @@ static const char *apply_restart(struct state *state, const struct child_record 
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     child_reset_restarts(state, next);
-    shared_string_set(&next->reason, "it was asked to restart");
+    shared_string_set(&next->reason, "restart requested");
     if (!old->want_down) child_want_down(state, next, -1);
     return "restart";
 }

@@ -32,24 +32,27 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
 {
     const Brood__ServerRecord *old = state_find_server(state, command->replaces);
     if (old != NULL && g_strcmp0(old->raft, command->raft) != 0) {
-        return fault_set(fault, FAULT_CONFLICT, "/replaces",
-                         "server %" G_GUINT64_FORMAT " is at %s: only a server at its own address "
-                         "may take its place by itself",
-                         old->id, old->raft);
+        return fault_set(
+            fault, FAULT_CONFLICT, "/replaces",
+            "server %" G_GUINT64_FORMAT
+            " is at %s: only a server at the same address can replace it automatically",
+            old->id, old->raft);
     }
     if (old == NULL && command->replaces != 0 &&
         !state_server_was_removed(state, command->replaces)) {
         return fault_set(fault, FAULT_NOT_FOUND, "/replaces",
-                         "there is no server %" G_GUINT64_FORMAT " to be replaced",
+                         "server %" G_GUINT64_FORMAT " not found, so it cannot be replaced",
                          command->replaces);
     }
     if (old == NULL && state_server_count(state) >= LIMIT_SERVERS)
-        return fault_set(fault, FAULT_LIMIT, "", "a cluster has at most %d servers", LIMIT_SERVERS);
+        return fault_set(fault, FAULT_LIMIT, "", "the cluster has reached the limit of %d servers",
+                         LIMIT_SERVERS);
     const Brood__ServerRecord *there = find_by_address(state, command->replaces, command->raft);
     if (there == NULL) there = find_by_address(state, command->replaces, command->http);
     if (there != NULL) {
         return fault_set(fault, FAULT_EXISTS, "",
-                         "server %" G_GUINT64_FORMAT " has this address: it must be removed first",
+                         "server %" G_GUINT64_FORMAT
+                         " already has this address: remove that server first",
                          there->id);
     }
     return true;
@@ -62,15 +65,15 @@ bool check_add_server(const struct state *state, const Brood__AddServer *command
     if (state_server_was_removed(state, command->id)) {
         return fault_set(&result->fault, FAULT_EXISTS, "/id",
                          "the id %" G_GUINT64_FORMAT
-                         " belonged to a server that was removed, and ids are never used twice",
+                         " belonged to a server that was removed, and ids cannot be reused",
                          command->id);
     }
     if (there == NULL) return check_new_server(state, command, &result->fault);
     if (is_same(there, command)) return true;
     return fault_set(&result->fault, FAULT_EXISTS, "/id",
                      "the id %" G_GUINT64_FORMAT
-                     " is in use (http %s, raft %s); a server that lost its data "
-                     "directory must come back under a new id",
+                     " is in use (http %s, raft %s); a server that lost its data directory must "
+                     "rejoin with a new id",
                      command->id, there->http, there->raft);
 }
 
@@ -110,16 +113,16 @@ bool check_put_server_release(const struct state *state, const Brood__PutServerR
 {
     if (state_find_server(state, command->id) == NULL) {
         return fault_set(&result->fault, FAULT_NOT_FOUND, "",
-                         "there is no server %" G_GUINT64_FORMAT, command->id);
+                         "server %" G_GUINT64_FORMAT " not found", command->id);
     }
     if (command->release->n_secrets_keys > LIMIT_SECRET_KEYS) {
         return fault_set(&result->fault, FAULT_INVALID, "/secrets_keys",
-                         "a server has at most %d secrets keys", LIMIT_SECRET_KEYS);
+                         "the number of secrets keys must not exceed %d", LIMIT_SECRET_KEYS);
     }
     if (command->release->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
-                         "this cluster uses format %u, and this release understands %u at most: "
-                         "install a newer one",
+                         "this cluster uses format %u, but this release supports only formats up "
+                         "to %u: install a newer release",
                          state->format, command->release->format);
     }
     return true;
@@ -147,7 +150,7 @@ bool check_remove_server(const struct state *state, const Brood__RemoveServer *c
                          struct apply_result *result)
 {
     if (state_find_server(state, command->id) != NULL) return true;
-    return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no server %" G_GUINT64_FORMAT,
+    return fault_set(&result->fault, FAULT_NOT_FOUND, "", "server %" G_GUINT64_FORMAT " not found",
                      command->id);
 }
 
@@ -178,15 +181,15 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
     if (!command->has_format || command->format == state->format) return true;
     if (command->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
-                         "format %u is in use: there is no way back to an older one",
+                         "format %u is in use: the cluster cannot return to an older format",
                          state->format);
     }
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
         if (server->format >= command->format) continue;
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
-                         "server %" G_GUINT64_FORMAT " runs brood %s, which does not understand "
-                         "format %u: upgrade it first",
+                         "server %" G_GUINT64_FORMAT
+                         " runs brood %s, which does not support format %u: upgrade it first",
                          server->id,
                          server->version != NULL ? server->version : "(version not reported)",
                          command->format);

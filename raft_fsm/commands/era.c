@@ -79,7 +79,8 @@ void apply_settle_era(struct state *state, const Brood__SettleEra *command,
     lease_terms_forget_deaths(state);
     /* The lost history may have used any lower version for other terms. */
     MESSAGE_SET(state->terms, version, state->revision);
-    note_era(state, "era_settled", "what ran before is known, or over");
+    note_era(state, "era_settled",
+             "processes from before the recovery have been reported, or their leases have expired");
     result->changed = true;
 }
 

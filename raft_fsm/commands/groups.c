@@ -9,8 +9,8 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
 {
     const struct child_record *child = state_child(state, command->name);
     if (!name_is_valid(command->group)) {
-        return fault_set(&result->fault, FAULT_INVALID, "/group",
-                         "'%.64s' cannot be a group's name", command->group);
+        return fault_set(&result->fault, FAULT_INVALID, "/group", "invalid group name '%.64s'",
+                         command->group);
     }
     if (child == NULL) return state_no_child(state, command->name, "/name", &result->fault);
     result->child = child_ref(child);
@@ -20,9 +20,10 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
     }
     if (command->leave) {
         if (spec_in_group(child->spec, command->group)) {
-            return fault_set(&result->fault, FAULT_CONFLICT, "",
-                             "'%s' is in the group '%s' by its spec: change that", child->name,
-                             command->group);
+            return fault_set(
+                &result->fault, FAULT_CONFLICT, "",
+                "'%s' is in the group '%s' because its spec lists it: change the spec instead",
+                child->name, command->group);
         }
         if (!child_in_group(child, command->group)) {
             return fault_set(&result->fault, FAULT_NOT_FOUND, "", "'%s' is not in the group '%s'",
@@ -33,7 +34,7 @@ bool check_put_member(const struct state *state, const Brood__PutMember *command
     result->created = !child_in_group(child, command->group);
     if (result->created && child->rare->n_joined >= LIMIT_GROUPS) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
-                         "'%s' has joined %d groups already, and no more are allowed", child->name,
+                         "'%s' has reached the limit of %d joined groups", child->name,
                          LIMIT_GROUPS);
     }
     return true;

@@ -86,7 +86,7 @@ static void stay(struct state *state, struct child_record *next)
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
     if (next->rare->data != NULL) next->rare->data->rebind = false;
-    string_set(&next->rare->handoff_error, "it was asked to move, and chose to stay");
+    string_set(&next->rare->handoff_error, "the child declined a request to move");
     state_note_child(state, next, "handoff_ignored", next->rare->handoff_error);
 }
 
@@ -119,8 +119,8 @@ static void apply_response(struct state *state, struct child_record *next,
     case BROOD__HANDOFF_RESPONSE__KIND__IGNORE:
         type = "handoff_ignored";
         reason = state_node(state, next->node)->draining
-                     ? "it chose to stay, but its node is being drained"
-                     : "it chose to stay, but its placement forbids its node";
+                     ? "the child declined to move, but its node is being drained"
+                     : "the child declined to move, but its placement forbids its node";
         break;
     default: break;
     }
@@ -176,5 +176,5 @@ void handoff_apply_end(struct state *state, struct child_record *next,
          status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART)) {
         apply_response(state, next, status->handoff);
     }
-    handoff_give_up(state, next, "it ended before it answered");
+    handoff_give_up(state, next, "it exited before it responded");
 }

@@ -41,10 +41,10 @@ static bool check_owner(const struct checking *checking, const char *name, const
     if (checking->command->adopt || (old->owner != NULL && g_strcmp0(old->owner, spec->owner) == 0))
         return true;
     if (old->owner != NULL) {
-        return fault_set(fault, FAULT_CONFLICT, "/children",
-                         "the %s '%s' has the owner '%s': name that owner, or set adopt to take it "
-                         "over",
-                         what, name, old->owner);
+        return fault_set(
+            fault, FAULT_CONFLICT, "/children",
+            "the %s '%s' has the owner '%s': specify that owner, or set adopt to take it over",
+            what, name, old->owner);
     }
     if (strcmp(old->supervisor, spec->supervisor) == 0) return true;
     return fault_set(fault, FAULT_CONFLICT, "/children",
@@ -59,7 +59,7 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     struct fault *fault = &checking->result->fault;
     struct workload old;
     if (!g_hash_table_add(checking->named, spec->name))
-        return fault_set(fault, FAULT_INVALID, "/children", "a name comes twice");
+        return fault_set(fault, FAULT_INVALID, "/children", "duplicate name");
     if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
         (!checking->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
         return false;
@@ -226,10 +226,10 @@ static bool check_predecessors(const struct checking *checking)
         for (size_t j = 0; rule != NULL && j < rule->n_after; j++) {
             const char *other = rule->after[j]->name;
             if (strcmp(step->action, "none") != 0 && is_stopped(checking->state, other))
-                return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
-                                 "'%s' comes after '%s', which is stopped: start or remove '%s' "
-                                 "first",
-                                 step->name, other, other);
+                return fault_set(
+                    &checking->result->fault, FAULT_CONFLICT, "/children",
+                    "'%s' is deployed after '%s', which is stopped: start or remove '%s' first",
+                    step->name, other, other);
         }
     }
     return true;
@@ -329,7 +329,7 @@ static void warn_of_renames(const struct checking *checking)
             step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
             step->warnings[step->n_warnings++] = g_strdup_printf(
                 "it is not bound to the data that '%s' has in the state directory '%s'; to use "
-                "that, remove '%s' first, and name its node in placement.require",
+                "that data, remove '%s' first, and specify its node in placement.require",
                 old, directory->path, old);
         }
     }
@@ -411,7 +411,7 @@ static bool check_rooms(const struct checking *checking)
     if (checking->new_services > 0 &&
         state_service_count(state) + checking->new_services > LIMIT_SERVICES)
         return fault_set(fault, FAULT_LIMIT, "/children",
-                         "the cluster may have no more than %d services", LIMIT_SERVICES);
+                         "the cluster would exceed the limit of %d services", LIMIT_SERVICES);
     return check_cluster_room(state, checking->new_children, "/children", fault) &&
            (!manifest_is_gradual(command) || check_deployment_room(state, replaced, fault));
 }
@@ -577,8 +577,8 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
     uint64_t id = plan_id_of(state, command, result);
     if (command->has_if_plan && command->if_plan != id)
         return fault_set(&result->fault, FAULT_PRECONDITION, "/if_plan",
-                         "this is not the plan that was reviewed: the manifest is different, or "
-                         "what it replaces has changed since");
+                         "this is not the plan that was reviewed: the manifest or the specs that "
+                         "it replaces have changed");
     result->plan_id = id;
     result->changed = strcmp(result->supervisor_action, "none") != 0;
     for (guint i = 0; i < result->plan->len && !result->changed; i++)
@@ -607,7 +607,7 @@ bool plan_manifest(const struct state *state, const Brood__ApplyManifest *comman
     if (command->has_if_index && command->if_index < state->specs_index) {
         return fault_set(&result->fault, FAULT_PRECONDITION, "",
                          "specs have changed at index %" G_GUINT64_FORMAT
-                         ", after the asked %" G_GUINT64_FORMAT,
+                         ", which is after the requested index %" G_GUINT64_FORMAT,
                          state->specs_index, command->if_index);
     }
     if (!check_its_supervisor(state, command, result)) return false;

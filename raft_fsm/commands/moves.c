@@ -34,9 +34,9 @@ void child_cancel_move(const struct state *state, struct child_record *next)
 
 char *move_wait_reason(const struct state *state, const struct child_record *child)
 {
-    return g_strdup_printf("%s, but it waits until '%s' is ready, to keep '%s' available",
+    return g_strdup_printf("%s; waiting for '%s' to become ready, to keep '%s' available",
                            state_node(state, child->node)->draining ? MOVE_REASON_DRAIN
-                                                                    : "it is to be moved",
+                                                                    : "a move is pending",
                            child->rare->move_waits_for, child->spec->service);
 }
 

@@ -15,12 +15,12 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
                      struct fault *fault)
 {
     if (state_service(state, name) != NULL)
-        return fault_set(fault, FAULT_EXISTS, field, "a service has the name '%s'", name);
+        return fault_set(fault, FAULT_EXISTS, field, "a service named '%s' already exists", name);
     const struct name_record *record = state_name(state, name);
     if (record == NULL) return true;
     return fault_set(fault, FAULT_EXISTS, field,
-                     "the name '%s' is registered for something at %s, which brood does not run",
-                     name, record->spec->address);
+                     "the name '%s' is already registered for an external process at %s", name,
+                     record->spec->address);
 }
 
 bool check_put_name(const struct state *state, const Brood__PutName *command,
@@ -34,7 +34,7 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
     }
     if (child != NULL) {
         result->child = child_ref(child);
-        return fault_set(&result->fault, FAULT_EXISTS, "/name", "a child has the name '%s'",
+        return fault_set(&result->fault, FAULT_EXISTS, "/name", "a child named '%s' already exists",
                          child->name);
     }
     if (old == NULL && !check_name_free(state, command->name, "/name", &result->fault))
@@ -43,7 +43,7 @@ bool check_put_name(const struct state *state, const Brood__PutName *command,
     if (!check_condition(command->condition, modify_index(old), &result->fault)) return false;
     if (old == NULL && state_name_count(state) >= LIMIT_NAMES) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
-                         "%d names are registered, and no more are allowed", LIMIT_NAMES);
+                         "the cluster has reached the limit of %d registered names", LIMIT_NAMES);
     }
     result->created = old == NULL;
     result->changed = old == NULL || !message_equal(&old->spec->base, &command->spec->base);
@@ -79,12 +79,11 @@ bool check_delete_name(const struct state *state, const Brood__DeleteName *comma
     if (child != NULL) {
         result->child = child_ref(child);
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "'%s' is a child: remove it as /v1/children/%s", child->name, child->name);
+                         "'%s' is a child: remove it with DELETE /v1/children/%s", child->name,
+                         child->name);
     }
-    if (old == NULL) {
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "nothing has the name '%s'",
-                         command->name);
-    }
+    if (old == NULL)
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "name '%s' not found", command->name);
     result->name = name_ref(old);
     return check_condition(command->condition, old->modify_index, &result->fault);
 }

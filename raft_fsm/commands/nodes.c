@@ -5,7 +5,8 @@
 #include "raft_fsm/flapping.h"
 #include <string.h>
 
-#define REASON_CLAIMS "its agent asks for other labels or another weight: see 'brood nodes set'"
+#define REASON_CLAIMS                                                                              \
+    "its agent requests different labels or a different weight: see 'brood nodes set'"
 
 void node_settle_children(struct state *state, const char *node, bool newly_lost)
 {
@@ -65,14 +66,14 @@ static const char *relation_text(enum relation relation)
     case RELATION_SUCCESSOR:
     case RELATION_NONE: break;
     case RELATION_COPY:
-        return "another start of this agent holds the name, from a copy of its data directory or "
-               "a later one";
+        return "another instance of this agent holds the name; it was started later, or from a "
+               "copy of the data directory";
     case RELATION_CLONE:
-        return "this agent holds the name on another machine: one of the two has a copy of its "
-               "data directory";
+        return "this agent holds the name on another machine: the data directory was copied from "
+               "one machine to the other";
     case RELATION_CLONE_OR_REBOOT:
-        return "this agent was heard after this machine had booted, so it may hold the name on "
-               "another machine";
+        return "this agent contacted the servers after this machine booted, so it may hold the "
+               "name on another machine";
     }
     return "another agent holds the name";
 }
@@ -84,7 +85,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
     if (node == NULL) {
         if (state_node_count(state) >= LIMIT_NODES) {
             return fault_set(&result->fault, FAULT_LIMIT, "",
-                             "there are %d nodes, and no more are allowed", LIMIT_NODES);
+                             "the cluster has reached the limit of %d nodes", LIMIT_NODES);
         }
         return true;
     }
@@ -94,17 +95,18 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
         node->state != BROOD__NODE_STATE__NODE_LEFT) {
         g_autofree char *advice = g_strdup_printf(
             "; if no other machine runs that agent, run 'brood nodes confirm-dead %s'", node->name);
-        return fault_set(
-            &result->fault, FAULT_EXISTS, relation == RELATION_NONE ? "/id" : "/instance",
-            "%s (node '%s', id %s, at %s), and its lease may still run%s", relation_text(relation),
-            node->name, node->registration->id, node->registration->address,
-            node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
+        return fault_set(&result->fault, FAULT_EXISTS,
+                         relation == RELATION_NONE ? "/id" : "/instance",
+                         "%s (node '%s', id %s, at %s), and its lease may still be valid%s",
+                         relation_text(relation), node->name, node->registration->id,
+                         node->registration->address,
+                         node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
     }
     if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
         return fault_set(&result->fault, FAULT_EXISTS,
                          relation == RELATION_NONE ? "/id" : "/instance",
-                         "%s (node '%s', id %s, at %s), which may still run children: confirm that "
-                         "it is dead (brood nodes confirm-dead), or choose another name",
+                         "%s (node '%s', id %s, at %s), and it may still run children: confirm "
+                         "that it is dead (brood nodes confirm-dead), or choose another name",
                          relation_text(relation), node->name, node->registration->id,
                          node->registration->address);
     }
@@ -221,7 +223,7 @@ static void note_dead_children(struct state *state, const char *node,
             continue;
         struct child_record *next = child_copy(child);
         next->reported_state = BROOD__CHILD_STATE__STOPPING;
-        shared_string_set(&next->reported_reason, "its process has ended");
+        shared_string_set(&next->reported_reason, "its process has exited");
         next->ready = false;
         next->pid = 0;
         child_settle(state, next);
@@ -292,8 +294,7 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
         if (command->kind == BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD &&
             lease_terms_await_witness(state, command->name))
             return true;
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no node '%s'",
-                         command->name);
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "node '%s' not found", command->name);
     }
     result->node = node_ref(node);
     if (command->has_session && command->session != node->session) {
@@ -312,8 +313,8 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     case BROOD__NODE_CHANGE__KIND__REMOVE_NODE:
         if (!gone || state_node_child_count(state, node->name) > 0) {
             return fault_set(&result->fault, FAULT_CONFLICT, "",
-                             "only a node that has left or is lost, and holds no child, can be "
-                             "removed; '%s' is %s",
+                             "a node can be removed only if it has left or is lost, and has no "
+                             "children; '%s' is %s",
                              node->name, state_node_state_name(state, node));
         }
         return true;
@@ -359,7 +360,7 @@ static void node_lose(struct state *state, const Brood__NodeChange *command,
                       struct node_record *next)
 {
     bool flaps = !command->widespread && flapping_note_loss(next, state->at_ms);
-    node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, "its lease has ended");
+    node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, "its lease expired");
     if (flaps) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "set_aside", next->name, (int)next->state,
                         (int)next->state, next->aside_reason);

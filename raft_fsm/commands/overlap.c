@@ -8,19 +8,20 @@
 char *overlap_reason(const struct child_record *child)
 {
     if (child->rare->n_overlaps > 0) {
-        return g_strdup_printf("it may live on '%s' as well, which was lost: its partition policy "
-                               "is overlap",
-                               child->rare->overlaps[child->rare->n_overlaps - 1]->node);
+        return g_strdup_printf(
+            "it may still be running on the lost node '%s' too: its partition policy is overlap",
+            child->rare->overlaps[child->rare->n_overlaps - 1]->node);
     }
     if (child->spec->partition != BROOD__PARTITION_POLICY__OVERLAP) return NULL;
-    return g_strdup("its partition policy is overlap: it may live twice while a node is cut off");
+    return g_strdup(
+        "its partition policy is overlap: it may run twice while a node is unreachable");
 }
 
 void overlap_begin(struct state *state, struct child_record *next, const char *node)
 {
     if (next->spec->partition != BROOD__PARTITION_POLICY__OVERLAP || next->incarnation == 0) return;
     child_add_overlap(next, node, next->epoch);
-    state_note_child(state, next, "overlap", "it may live on, on the node that was lost");
+    state_note_child(state, next, "overlap", "it may still be running on the node that was lost");
 }
 
 bool overlap_conflicts(const struct state *state, const char *node, const Brood__LiveChild *live)
@@ -64,7 +65,7 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         if (g_hash_table_contains(lives, child->name))
-            state_note_child(state, child, "conflict", "the older one has been found alive");
+            state_note_child(state, child, "conflict", "the older process is still running");
         else store_without(state, child, node);
     }
 }
@@ -86,16 +87,17 @@ bool overlap_apply_response(struct state *state, const char *node, const Brood__
     size_t size = response->state != NULL ? strlen(response->state) : 0;
     bool has_state = response->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME && size > 0 &&
                      size <= LIMIT_HANDOFF_BYTES;
-    const char *why = response->reason != NULL ? response->reason : "the older one had no state";
+    const char *why =
+        response->reason != NULL ? response->reason : "the older process had no state";
     struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
     if (has_state && next->handoff_state == NULL) {
         child_set_handoff_state(next, response->state, state->revision);
         next->rare->handoff_conflict = true;
         next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;
-        why = "the older one has handed its state over";
+        why = "the older process has handed over its state";
     } else if (has_state) {
-        why = "a state that was handed over before it waits still";
+        why = "a state that was handed over earlier has not been delivered yet";
     }
     if (next->node != NULL) child_settle(state, next);
     state_store_child(state, next, "state");

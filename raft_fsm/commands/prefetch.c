@@ -88,7 +88,7 @@ void prefetch_retry(struct state *state, const struct child_record *child)
 char *prefetch_reason(const struct child_record *child)
 {
     const char *error = child->prefetch->error;
-    return g_strdup_printf("generation %" G_GUINT64_FORMAT " runs on %s%s",
+    return g_strdup_printf("generation %" G_GUINT64_FORMAT " keeps running %s%s",
                            child->assigned_generation,
                            spec_is_job(child->prefetch->outgoing) ? "until it has finished"
                            : error != NULL         ? "because the new artifacts cannot be fetched: "

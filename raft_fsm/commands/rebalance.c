@@ -30,7 +30,7 @@ void apply_rebalance(struct state *state, const Brood__Rebalance *command,
                      struct apply_result *result)
 {
     if (!command->done) {
-        start(state, "it was asked for");
+        start(state, "rebalance requested");
         result->changed = true;
         return;
     }

@@ -146,7 +146,8 @@ char *child_out_of_retries(const struct child_record *child)
     char *reason = NULL;
     if (spec->has_retries && child->rare->streak > spec->retries) {
         g_autofree char *last = last_end(child);
-        reason = g_strdup_printf("no retries are left (%u allowed); last: %s", spec->retries, last);
+        reason = g_strdup_printf("no retries are left (%u allowed); last failure: %s",
+                                 spec->retries, last);
     }
     arena_end(&arena);
     return reason;
@@ -185,12 +186,12 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     if (too_many) {
         g_autofree char *last = last_end(next);
         g_autofree char *reason =
-            all ? g_strdup_printf("children of '%s' ended more often than its max_restarts allow "
-                                  "(%u within %u s); last '%s': %s",
+            all ? g_strdup_printf("children of '%s' exited more often than its max_restarts allows "
+                                  "(%u within %u s); last exit: '%s': %s",
                                   supervisor->name, supervisor->spec->max_restarts,
                                   supervisor->spec->max_seconds, next->name, last)
-                : g_strdup_printf("it ended more often than its supervisor's max_restarts allow "
-                                  "(%u within %u s); last: %s",
+                : g_strdup_printf("exited more often than its supervisor's max_restarts allows (%u "
+                                  "within %u s); last exit: %s",
                                   supervisor->spec->max_restarts, supervisor->spec->max_seconds,
                                   last);
         string_set(&next->rare->given_up, reason);

@@ -25,8 +25,8 @@ static bool check_target(const struct state *state, GHashTable *written,
     const Brood__ChildSpec *entry = g_hash_table_lookup(written, target);
     if (entry != NULL ? entry->service != NULL : state_service(state, target) != NULL)
         return fault_set(fault, FAULT_CONFLICT, field,
-                         "'%s' cannot be on the same node as '%s', which is a service: name one of "
-                         "its replicas",
+                         "'%s' cannot be on the same node as '%s', which is a service: specify one "
+                         "of its replicas",
                          spec->name, target);
     unsigned links = 0;
     for (const char *at = target; at != NULL; at = next_link(state, written, at)) {

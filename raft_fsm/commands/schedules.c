@@ -12,7 +12,8 @@
 #define LATENESS_TOLERATED_MS 60000
 #define ERROR_RETRY_MS 60000
 
-#define REASON_RECOVERED "the cluster was recovered from an older copy, and it may have run before"
+#define REASON_RECOVERED                                                                           \
+    "the cluster was recovered from an older copy, and this run may already have happened"
 
 /* ----------------------------------------------------------------- outcomes */
 
@@ -61,7 +62,8 @@ static void handle_older(struct state *state, struct child_record *next,
                          const Brood__AdvanceSchedules__Item *item)
 {
     struct omission omission = {RUN(MISSED), item->older_first_at, item->older_last_at,
-                                item->older_count, "no leader reached it before the next due time"};
+                                item->older_count,
+                                "no leader started the run before the next due time"};
     if (item->older_first_at <= next->rare->schedule->unknown_until_at) {
         omission.reason = REASON_RECOVERED;
     } else if (suspension_of(next) != NULL) {
@@ -101,7 +103,8 @@ static void handle_newest(struct state *state, struct child_record *next, uint64
     } else if (suspension != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
     } else if (is_too_late(state, spec->schedule, due_at_ms)) {
-        omit_one(state, next, due_at_ms, RUN(MISSED), "no leader reached it before its deadline");
+        omit_one(state, next, due_at_ms, RUN(MISSED),
+                 "no leader started the run before its deadline");
     } else if (overlap != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), overlap);
     } else {
@@ -173,7 +176,7 @@ void schedule_set_idle(const struct state *state, struct child_record *next)
 {
     g_assert(next->node == NULL);
     child_set_idle(next, BROOD__CHILD_STATE__SCHEDULED);
-    shared_string_set(&next->reason, "it waits for its next due time");
+    shared_string_set(&next->reason, "waiting for its next due time");
     next->rare->ended_at_ms = MAX(state->at_ms, 1); /* so that it is not placed */
 }
 
@@ -182,7 +185,7 @@ void schedule_reset(struct state *state, struct child_record *next)
     Brood__ScheduleRecord *record = next->rare->schedule;
     if (record != NULL && record->next_due_at != 0 && record->next_due_at <= state->stamp_ms) {
         omit_one(state, next, record->next_due_at, RUN(MISSED),
-                 "the schedule was changed before a leader reached it");
+                 "the schedule was changed before a leader started the run");
         mark_handled(record, record->next_due_at);
     }
     if (!next->spec->scheduled) {
@@ -235,7 +238,7 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
                fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
     if (kind == REQUEST(RESTART))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has a schedule: 'brood trigger %s' runs it now", child->name,
+                         "'%s' has a schedule: run 'brood trigger %s' to start it now", child->name,
                          child->name);
     return kind != REQUEST(TRIGGER) || check_trigger(child, fault);
 }

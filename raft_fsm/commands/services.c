@@ -54,7 +54,8 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
     }
     if (plan->adopted == NULL)
         return fault_set(fault, FAULT_EXISTS, plan->field,
-                         "the service '%s' needs the name '%s' for a replica, but a child has it",
+                         "the service '%s' needs the name '%s' for a replica, but a child with "
+                         "that name already exists",
                          spec->service, name);
     plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
     g_ptr_array_add(plan->adopted, (void *)child);
@@ -70,9 +71,9 @@ static bool check_none_serves(const struct state *state, const struct spec *spec
         const struct child_record *child = present->pdata[i];
         if (!child_serves(child)) continue;
         return fault_set(fault, FAULT_CONFLICT, plan->field,
-                         "this would remove '%s', and leave '%s' without a replica that runs: %s",
+                         "this would remove '%s' and leave '%s' without a running replica: %s",
                          child->name, spec->service,
-                         plan->wanted > 0 ? "those that stay are stopped, so start one first"
+                         plan->wanted > 0 ? "the remaining replicas are stopped, so start one first"
                                           : "no node meets its placement.require");
     }
     return true;
@@ -232,8 +233,7 @@ static bool check_count(const struct state *state, const struct service_record *
 {
     if (!command->has_count || command->count > LIMIT_MANIFEST_CHILDREN)
         return fault_set(fault, FAULT_INVALID, "/count",
-                         "a whole number between 0 and %d is expected here",
-                         LIMIT_MANIFEST_CHILDREN);
+                         "'count' must be an integer between 0 and %d", LIMIT_MANIFEST_CHILDREN);
     if (service->count == COUNT_PER_NODE)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has one replica on each matching node, so it cannot be scaled; "
@@ -242,7 +242,7 @@ static bool check_count(const struct state *state, const struct service_record *
     g_autofree char *last = replica_name(service->name, MAX(command->count, 1) - 1);
     if (!name_is_valid(last))
         return fault_set(fault, FAULT_INVALID, "/count",
-                         "the name '%s' would be too long: %d characters are allowed", last,
+                         "the name '%s' would exceed the limit of %d characters", last,
                          LIMIT_NAME_SIZE);
     struct replica_plan plan = {.field = "/count"};
     if (!plan_replicas(state, service->spec, (int32_t)command->count, &plan, fault)) return false;
@@ -258,7 +258,7 @@ static bool check_keeps_pace(const struct change *change, const Brood__Pace *pac
 {
     return pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms) ||
            fault_set(fault, FAULT_CONFLICT, "/pace",
-                     "'%s' is being deployed by %s, which would carry this out at its own pace: "
+                     "'%s' is being deployed by %s, which would apply this change at its own pace: "
                      "repeat the request without a pace, or abort that deployment",
                      change->name, change->deployment->head->id);
 }
@@ -290,12 +290,12 @@ static bool plan_restart(const struct state *state, const struct service_record 
     if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RESTART) &&
         change->deployment->gradual && change->deployment->head->kind != DEPLOYMENT_KIND(SCALE))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: wait for that, or abort it", service->name,
-                         change->deployment->head->id);
+                         "'%s' is being deployed by %s: wait for that deployment, or abort it",
+                         service->name, change->deployment->head->id);
     if (service->stopped)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "the service '%s' is stopped; 'brood start %s' starts it", service->name,
-                         service->name);
+                         "the service '%s' is stopped; run 'brood start %s' to start it",
+                         service->name, service->name);
     intent->target = spec_ref(service->spec);
     intent->count = service->count;
     return check_stays(change, fault) &&
@@ -335,10 +335,11 @@ static bool plan_secrets(const struct state *state, const struct service_record 
         const struct child_record *replica = replicas->pdata[i];
         if (replica_is_outdated(service, replica) &&
             !spec_is_same_release(replica->spec, service->spec))
-            return fault_set(fault, FAULT_CONFLICT, "",
-                             "'%s' has an earlier revision than its service, and new secrets would "
-                             "also roll the newest one out: apply or roll back '%s' first",
-                             replica->name, service->name);
+            return fault_set(
+                fault, FAULT_CONFLICT, "",
+                "'%s' has an earlier revision than its service, so changing the secrets would also "
+                "roll out the newest revision: apply or roll back '%s' first",
+                replica->name, service->name);
     }
     return plan_deployment(state, service, command, DEPLOYMENT_KIND(SECRETS), intent, fault);
 }
@@ -370,14 +371,14 @@ static bool refuse_name(const struct state *state, const char *name, struct faul
 {
     const struct child_record *child = state_child(state, name);
     if (child == NULL || child->removing)
-        return fault_set(fault, FAULT_NOT_FOUND, "", "there is no service '%s'", name);
+        return fault_set(fault, FAULT_NOT_FOUND, "", "service '%s' not found", name);
     if (child->spec->service != NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "",
-                         "there is no service '%s': it is a replica of the service '%s'", name,
+                         "service '%s' not found: it is a replica of the service '%s'", name,
                          child->spec->service);
     return fault_set(fault, FAULT_NOT_FOUND, "",
-                     "there is no service '%s': it is a single child. A 'count' in its manifest "
-                     "makes it a service",
+                     "service '%s' not found: it is a single child; set 'count' in its manifest to "
+                     "make it a service",
                      name);
 }
 

@@ -46,7 +46,7 @@ static void wait_for_turn(struct state *state, const struct child_record *child,
         state_store_child(state, next, NULL);
         return;
     }
-    g_autofree char *reason = g_strdup_printf("waits for its turn to start: %s", why);
+    g_autofree char *reason = g_strdup_printf("waiting for its turn to start: %s", why);
     next->state = BROOD__CHILD_STATE__PENDING;
     next->no_node_fits = false;
     next->rare->not_before_ms = next->rare->restart_at_ms = 0;
@@ -73,7 +73,8 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     if (supervisor->removing) return;
     bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
     g_autofree char *name = g_strdup(supervisor->name);
-    g_autofree char *reason = g_strdup_printf("'%s' has ended: %s", cause->name, cause->reason);
+    g_autofree char *reason =
+        g_strdup_printf("'%s' has terminated: %s", cause->name, cause->reason);
     g_autoptr(GPtrArray) children = state_supervised(state, name);
     struct child_record *first = child_ref(cause);
     begin(state, name, SIBLINGS_STOPPING, reason, not_before_ms, "restarting");
@@ -155,7 +156,7 @@ static void step_stop(struct state *state, const struct child_record *child, con
     g_autofree char *reason =
         child->rare->given_up != NULL
             ? g_strdup(child->rare->given_up)
-            : g_strdup_printf("its supervisor restarts its children: %s", why);
+            : g_strdup_printf("its supervisor is restarting its children: %s", why);
     shared_string_set(&next->reason, reason);
     child_want_down(state, next, -1);
     state_store_child(state, next, "plan_stop");

@@ -201,12 +201,12 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
         return;
     }
     if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
-        step->reason = g_strdup_printf("%s; it is temporary, and stays", why);
+        step->reason = g_strdup_printf("%s; not moved because it is temporary", why);
         return;
     }
     if (spec_is_bound(put->spec)) {
-        step->reason = g_strdup_printf("%s; it is bound to its data, and %s", why,
-                                       step->restarts ? "cannot start again" : "stays");
+        step->reason = g_strdup_printf("%s; it is bound to its data, so it %s", why,
+                                       step->restarts ? "cannot start again" : "is not moved");
         return;
     }
     const char *other = left_behind      ? target_node
@@ -214,7 +214,7 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
                                          : NULL;
     if (other == NULL) {
         step->reason = g_strdup_printf("%s; no other node fits%s", why,
-                                       step->restarts ? "" : ", and it stays");
+                                       step->restarts ? "" : ", so it is not moved");
         return;
     }
     step->reason = g_steal_pointer(&why);

@@ -10,7 +10,7 @@ static bool is_removing(const struct supervisor_slot *slot, const char *field, s
 {
     if (slot == NULL || !slot->record->removing) return false;
     fault_set(fault, FAULT_CONFLICT, field,
-              "the supervisor '%s' is being removed, and waits for its children to stop",
+              "the supervisor '%s' is being removed; waiting for its children to stop",
               slot->record->name);
     fault->retryable = true;
     return true;
@@ -21,7 +21,7 @@ bool check_supervisor_room(const struct state *state, const struct room_request 
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, request->supervisor);
     if (slot == NULL && request->spec == NULL)
-        return fault_set(fault, FAULT_NOT_FOUND, "/supervisor", "there is no supervisor '%s'",
+        return fault_set(fault, FAULT_NOT_FOUND, "/supervisor", "supervisor '%s' not found",
                          request->supervisor);
     if (is_removing(slot, "/supervisor", fault)) return false;
     const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
@@ -52,7 +52,7 @@ bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor 
     if (is_removing(slot, "", &result->fault)) return false;
     if (slot == NULL && g_tree_nnodes(state->supervisors) >= LIMIT_SUPERVISORS) {
         return fault_set(&result->fault, FAULT_LIMIT, "",
-                         "there are %d supervisors, and no more are allowed", LIMIT_SUPERVISORS);
+                         "the cluster has reached the limit of %d supervisors", LIMIT_SUPERVISORS);
     }
     result->created = slot == NULL;
     result->changed = slot == NULL || !has_spec(slot->record, command->spec) ||
@@ -114,7 +114,7 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
     if (slot == NULL) {
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no supervisor '%s'",
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "supervisor '%s' not found",
                          command->name);
     }
     result->supervisor = supervisor_ref(slot->record);
@@ -122,7 +122,7 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
         return false;
     if (strcmp(command->name, "default") == 0) {
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "the supervisor 'default' is always there");
+                         "the supervisor 'default' cannot be removed");
     }
     result->changed = !slot->record->removing;
     return true;

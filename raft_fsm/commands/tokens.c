@@ -39,7 +39,7 @@ static const struct token_record *longest_expired(const struct state *state)
 
 static bool too_many(struct fault *fault)
 {
-    return fault_set(fault, FAULT_LIMIT, "", "there are %d tokens, and no more are allowed",
+    return fault_set(fault, FAULT_LIMIT, "", "the cluster has reached the limit of %d tokens",
                      LIMIT_TOKENS);
 }
 
@@ -119,7 +119,7 @@ bool check_revoke_token(const struct state *state, const Brood__RevokeToken *com
 {
     if (state_token(state, command->id) != NULL) return true;
     if (node_of(command->id) == NULL)
-        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "there is no token with this id");
+        return fault_set(&result->fault, FAULT_NOT_FOUND, "", "token not found");
     /* A node with a certificate has no record yet, and a full table must not protect it. */
     return token_count(state) < LIMIT_TOKENS + LIMIT_NODES || too_many(&result->fault);
 }

@@ -33,7 +33,8 @@ bool check_deployment_room(const struct state *state, const struct change *repla
     return state->deployments->gradual < LIMIT_ROLLOUTS ||
            (replaced != NULL && replaced->deployment->gradual) ||
            fault_set(fault, FAULT_LIMIT, "",
-                     "%d rollouts are running or paused, and no more are allowed", LIMIT_ROLLOUTS);
+                     "the cluster has reached the limit of %d running or paused rollouts",
+                     LIMIT_ROLLOUTS);
 }
 
 /* ------------------------------------------------------------------- drafts */

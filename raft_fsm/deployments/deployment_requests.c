@@ -11,11 +11,11 @@
 bool check_pace(const Brood__Pace *pace, struct fault *fault)
 {
     if (pace != NULL && pace->max_parallel > LIMIT_MANIFEST_CHILDREN)
-        return fault_set(fault, FAULT_INVALID, "/pace/max_parallel",
-                         "a number between 0 and %d is expected here", LIMIT_MANIFEST_CHILDREN);
+        return fault_set(fault, FAULT_INVALID, "/pace/max_parallel", "must be between 0 and %d",
+                         LIMIT_MANIFEST_CHILDREN);
     if (pace != NULL && (pace->stable_ms < 0 || pace->stable_ms > LIMIT_DEADLINE_MS))
-        return fault_set(fault, FAULT_INVALID, "/pace/stable_ms",
-                         "a number between 0 and %d is expected here", LIMIT_DEADLINE_MS);
+        return fault_set(fault, FAULT_INVALID, "/pace/stable_ms", "must be between 0 and %d",
+                         LIMIT_DEADLINE_MS);
     return true;
 }
 
@@ -44,10 +44,10 @@ static bool check_still_undone(const struct state *state, const struct deploymen
             !spec_is_same_release(now.newest.spec, change->target) ||
             spec_is_same_release(now.newest.spec, change->before))
             continue;
-        return fault_set(
-            fault, FAULT_CONFLICT, "",
-            "%s was rolled back, but '%s' has its spec again: roll the later change back",
-            undone->head->id, change->name);
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "%s was already rolled back, but a later change gave '%s' the same spec "
+                         "again: roll back that change",
+                         undone->head->id, change->name);
     }
     return true;
 }
@@ -72,15 +72,14 @@ static bool check_active(const Brood__Deployment *head, Brood__DeploymentRequest
 {
     if (kind == REQUEST(RESTORE))
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "%s has not ended, so there is no release of it to return to", head->id);
+                         "cannot return to the release of %s: that deployment is still in progress",
+                         head->id);
     if (kind == REQUEST(RESUME) && head->awaits_promotion)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the canaries of %s have passed: promote it, or roll it back", head->id);
     if (kind == REQUEST(PROMOTE) && !head->awaits_promotion)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "%s cannot be promoted, because it is not paused for canaries that have "
-                         "passed",
-                         head->id);
+                         "cannot promote %s: it is not waiting for promotion", head->id);
     if (kind == REQUEST(ROLLBACK) && head->kind == DEPLOYMENT_KIND(RESTART))
         return fault_set(fault, FAULT_CONFLICT, "",
                          "%s is a restart, which cannot be rolled back; it can be aborted",
@@ -96,7 +95,7 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
     const struct deployment *deployment = state_deployment(state, command->deployment);
     if (deployment == NULL) {
         return fault_set(fault, FAULT_NOT_FOUND, "",
-                         "there is no deployment 'd-%" G_GUINT64_FORMAT "'", command->deployment);
+                         "deployment 'd-%" G_GUINT64_FORMAT "' not found", command->deployment);
     }
     const Brood__Deployment *head = deployment->head;
     result->deployment = command->deployment;

@@ -184,7 +184,7 @@ static const char *check_step(const struct state *state, const struct step *step
 {
     g_autofree char *subject = step_subject(step);
     if (state_step(state, step->name) != step) return "a child is in two active deployments";
-    if (step->touched) return "a step has not been judged";
+    if (step->touched) return "a step has not been evaluated";
     if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
         return "a child that is not ready counts as stable";
     if (step->surge != SURGE_NONE && (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
@@ -210,8 +210,8 @@ const char *deployments_check_invariants(const struct state *state)
         const Brood__Deployment *head = deployment->head;
         if (head->create_index > head->modify_index || head->modify_index > state->revision)
             return "a deployment is newer than the state";
-        if (head->n_failing > LIMIT_FAILING) return "a deployment names too many failing children";
-        if (!has_true_counts(deployment)) return "a deployment miscounts its steps";
+        if (head->n_failing > LIMIT_FAILING) return "a deployment lists too many failing children";
+        if (!has_true_counts(deployment)) return "a deployment's step counts are wrong";
         if (!deployment_is_active(deployment)) continue;
         const char *broken = NULL;
         for (size_t i = 0; broken == NULL && i < deployment->change_count; i++)

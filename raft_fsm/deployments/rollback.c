@@ -161,12 +161,12 @@ static bool check_has_past(const struct deployment *ended, struct fault *fault)
     }
     if (created != NULL)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "%s has only created things, such as '%s', so there is no earlier spec to "
-                         "return to; 'brood rm' removes them",
+                         "%s only created children or services, such as '%s', so there is no "
+                         "earlier spec to return to; run 'brood rm' to remove them",
                          ended->head->id, created);
     return ended->supervisor_before != NULL ||
            fault_set(fault, FAULT_CONFLICT, "",
-                     "%s has changed nothing that can be rolled back; jobs never are",
+                     "%s changed nothing that can be rolled back (jobs are never rolled back)",
                      ended->head->id);
 }
 
@@ -178,8 +178,8 @@ static bool check_is_latest(const struct state *state, const struct change *chan
     const struct change *later = state_change(state, change->name);
     if (later != NULL && later->deployment->head->release)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' is being deployed by %s: roll that back, or abort it", change->name,
-                         later->deployment->head->id);
+                         "'%s' is being deployed by %s: roll back or abort that deployment",
+                         change->name, later->deployment->head->id);
     struct workload workload;
     const struct spec *now =
         state_workload(state, change->name, &workload) ? workload.newest.spec : NULL;
@@ -198,7 +198,7 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
 {
     if (ended->head->kind == DEPLOYMENT_KIND(SCALE)) {
         fault_set(fault, FAULT_CONFLICT, "",
-                  "%s has only changed a count; 'brood scale' changes it back", ended->head->id);
+                  "%s only changed a count; run 'brood scale' to change it back", ended->head->id);
         return NULL;
     }
     if (!check_has_past(ended, fault)) return NULL;
@@ -294,18 +294,18 @@ choose_generation(const GArray *list, const Brood__ServiceRequest *request, stru
                                                             : history_last_good(list, newest->spec);
     if (chosen == NULL && request->has_revision) {
         fault_set(fault, FAULT_NOT_FOUND, "/revision",
-                  "revision %" G_GUINT64_FORMAT " of '%s' is not kept; 'brood history %s' lists "
-                  "those that are",
+                  "revision %" G_GUINT64_FORMAT
+                  " of '%s' not found; run 'brood history %s' to list the stored revisions",
                   request->revision, request->name, request->name);
     } else if (chosen == NULL && rolled_back_revision(list) != 0) {
         fault_set(fault, FAULT_CONFLICT, "",
-                  "the earlier revisions of '%s' that ran well have been rolled back; 'brood "
-                  "rollback %s --to %" G_GUINT64_FORMAT "' returns to the last of them",
+                  "the earlier revisions of '%s' that ran successfully have been rolled back; run "
+                  "'brood rollback %s --to %" G_GUINT64_FORMAT "' to return to the last of them",
                   request->name, request->name, rolled_back_revision(list));
     } else if (chosen == NULL) {
         fault_set(fault, FAULT_CONFLICT, "",
-                  "no earlier revision of '%s' is known to have run well; choose one from 'brood "
-                  "history %s', and name it with --to",
+                  "no earlier revision of '%s' is known to have run successfully; choose one from "
+                  "'brood history %s', and specify it with --to",
                   request->name, request->name);
     }
     return chosen;

@@ -90,9 +90,9 @@ static void step_pass(struct state *state, struct step *step)
 static char *failure_of(const struct state *state, const struct child_record *child)
 {
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
-        return g_strdup("it was stopped on request before it had passed");
+        return g_strdup("it was stopped on request before it became stable");
     if (child_has_quit(state, child))
-        return g_strdup("it has exited with success, but is expected to serve");
+        return g_strdup("it exited successfully, but is expected to keep running");
     if (child->state == BROOD__CHILD_STATE__STARTING && child->rare->last_failure != NULL &&
         child->prefetch == NULL)
         return g_strdup(child->rare->last_failure);
@@ -151,7 +151,8 @@ static void judge(struct state *state, struct step *step)
         step_fail(state, step, child, reason);
     } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
         g_autofree char *reason = g_strdup_printf(
-            "the job is stopped, and has not completed; 'brood start %s' runs it", child->name);
+            "the job is stopped and has not completed; run 'brood start %s' to start it",
+            child->name);
         step_fail(state, step, NULL, reason);
     } else if (reload_has_failed(step, child)) {
         step_fail(state, step, child, child->rare->reload_error);
@@ -417,8 +418,8 @@ static void succeed(struct state *state, struct deployment *deployment)
         bool no_better_spec = false;
         for (size_t i = 0; i < deployment->change_count; i++)
             no_better_spec = no_better_spec || deployment->changes[i].has_no_fallback;
-        g_autofree char *reason =
-            last_failure(head, no_better_spec ? "there is no better spec to return to, and " : "");
+        g_autofree char *reason = last_failure(
+            head, no_better_spec ? "there is no working spec to roll back to, and " : "");
         rollout_end(state, deployment,
                     no_better_spec ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK), reason);
         return;
@@ -428,7 +429,7 @@ static void succeed(struct state *state, struct deployment *deployment)
         head->rollback_of != NULL ? state_deployment(state, deployment_number(head->rollback_of))
                                   : NULL;
     if (undone == NULL) return;
-    g_autofree char *reason = g_strdup_printf("%s has taken it back", head->id);
+    g_autofree char *reason = g_strdup_printf("it was rolled back by %s", head->id);
     deployment_enter(state, deployment_edit(state, undone), DEPLOYMENT(ROLLED_BACK), reason);
 }
 

@@ -38,12 +38,12 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
     static const char *const texts[] = {[UNTIL_READY] = "is ready",
                                         [UNTIL_COMPLETED] = "has completed",
                                         [UNTIL_GONE] = "is gone",
-                                        [UNTIL_HEARD] = "is heard again or lost"};
+                                        [UNTIL_HEARD] = "is reachable again or is declared lost"};
     if (pacer->reason != NULL) return PACER_WAIT;
     pacer->reason =
         until == UNTIL_RUN_ENDS
-            ? g_strdup_printf("'%s' waits until its present run has ended", step->name)
-            : g_strdup_printf("'%s' waits until '%s' %s", step->name, other, texts[until]);
+            ? g_strdup_printf("'%s' is waiting for its current run to finish", step->name)
+            : g_strdup_printf("'%s' is waiting until '%s' %s", step->name, other, texts[until]);
     uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
     pacer->blocked_by = hash_string(hash, other) | 1;
     return PACER_WAIT;

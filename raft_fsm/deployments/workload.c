@@ -57,8 +57,8 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
     const char *node = children->len == 1 ? child_bound_node(children->pdata[0]) : NULL;
     return fault_set(fault, FAULT_CONFLICT, field,
                      "'%s' is bound to its data, which this change of 'count' would leave behind; "
-                     "'brood rm %s' keeps its state directories: run that, then apply it with "
-                     "placement.require 'node == %s'",
+                     "run 'brood rm %s', which keeps its state directories, then apply the "
+                     "manifest with placement.require 'node == %s'",
                      name, name, node != NULL ? node : "NODE");
 }
 

@@ -89,21 +89,21 @@ static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GEr
     if (!g_str_has_prefix(line, FILE_PREFIX) ||
         !g_ascii_string_to_unsigned(line + strlen(FILE_PREFIX), 10, 1, G_MAXUINT32, &format,
                                     NULL)) {
-        return refuse(error, "it is no snapshot of brood");
+        return refuse(error, "it is not a brood snapshot");
     }
     if (format < FORMAT) {
-        return refuse(error,
-                      "it is of format %" G_GUINT64_FORMAT ", which only development builds before "
-                      "0.1 wrote, and this brood cannot read it",
-                      format);
-    }
-    if (format > FORMAT) {
         return refuse(
             error,
-            "it is of format %" G_GUINT64_FORMAT
-            ", and this brood reads up to format %d: take the version that saved it, or a "
-            "later one",
-            format, FORMAT);
+            "it has format %" G_GUINT64_FORMAT
+            ", which was written only by development builds before 0.1 and is not supported",
+            format);
+    }
+    if (format > FORMAT) {
+        return refuse(error,
+                      "it has format %" G_GUINT64_FORMAT
+                      ", but this release reads only formats up to %d: use the release that saved "
+                      "it, or a later one",
+                      format, FORMAT);
     }
     *size = strlen(line) + 1;
     return true;
@@ -160,16 +160,16 @@ bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_
     if (!read_format(bytes, size, &first, error)) return false;
     size_t end = first;
     if (!find_end(bytes, size, &end)) {
-        return refuse(error,
-                      "it ends too early: it was cut after %zu bytes, or is damaged at byte %zu",
-                      size, end);
+        return refuse(
+            error, "it ends too early: it was truncated after %zu bytes, or is damaged at byte %zu",
+            size, end);
     }
     if (size - end != END_BYTES)
-        return refuse(error, "%zu bytes follow its end", size - end - END_BYTES);
+        return refuse(error, "it has %zu unexpected bytes after its end", size - end - END_BYTES);
     if (!check_digest(bytes, end + LENGTH_BYTES, &digest))
-        return refuse(error, "it is damaged: its content does not fit its checksum");
+        return refuse(error, "it is damaged: its content does not match its checksum");
     Brood__SnapshotDescription *description = read_description(bytes + first, end - first);
-    if (description == NULL) return refuse(error, "it does not say what it holds");
+    if (description == NULL) return refuse(error, "its description record is missing or invalid");
     description->has_format = description->has_size_bytes = true;
     description->format = FORMAT;
     description->size_bytes = size;

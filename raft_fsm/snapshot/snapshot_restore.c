@@ -27,9 +27,8 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
     }
 }
 
-static const char too_new[] =
-    "the snapshot is of a newer release of brood than this one, which does "
-    "not understand it: install that";
+static const char too_new[] = "the snapshot was written by a newer release of brood, in a format "
+                              "that this release cannot read: install the newer release";
 static const char too_old[] =
     "the snapshot was written by an older build of brood, whose format this one cannot read";
 
@@ -94,7 +93,8 @@ static const char *restore_supervisor(struct state *state, Brood__SnapshotSuperv
 
 static const char *restore_blob(struct state *state, const Brood__Blob *message)
 {
-    if (message->sha256 == NULL || !sha256_is_valid(message->sha256)) return "a blob has no sum";
+    if (message->sha256 == NULL || !sha256_is_valid(message->sha256))
+        return "a blob has no valid checksum";
     blobs_insert(state->blobs, message);
     return NULL;
 }
@@ -124,7 +124,8 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     slot->report_sequence = message->report_sequence;
     g_ptr_array_set_size(slot->penalties, 0);
     for (size_t i = 0; i < message->n_penalties; i++) {
-        if (message->penalties[i]->child == NULL) return "what failed on a node has no name";
+        if (message->penalties[i]->child == NULL)
+            return "a node's failure record has no child name";
         penalties_append(slot->penalties, message->penalties[i]);
     }
     return NULL;
@@ -227,9 +228,9 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
     const char *fault = restore_prefetch(child, message->prefetch);
     if (fault == NULL) fault = child_check_invariants(child);
     if (fault == NULL && state_supervisor_slot(state, child->spec->supervisor) == NULL)
-        fault = "a child belongs to a supervisor that is not there";
+        fault = "a child belongs to a supervisor that does not exist";
     if (fault == NULL && child->node != NULL && state_node_slot(state, child->node) == NULL)
-        fault = "a child runs on a node that is not there";
+        fault = "a child runs on a node that does not exist";
     if (fault == NULL && (unsigned)child->state >= CHILD_STATES)
         fault = "a child's state is not known";
     if (fault != NULL) {
@@ -253,7 +254,7 @@ static const char *restore_idempotency(struct state *state,
                                        const Brood__SnapshotIdempotency *message)
 {
     if (message->key == NULL) return "an idempotency key is missing";
-    if (g_hash_table_contains(state->idempotency, message->key)) return "a key comes twice";
+    if (g_hash_table_contains(state->idempotency, message->key)) return "duplicate idempotency key";
     struct idempotency *record = g_new0(struct idempotency, 1);
     record->key = g_strdup(message->key);
     record->name = g_strdup(message->name);
@@ -269,7 +270,7 @@ static const char *restore_idempotency(struct state *state,
 static const char *restore_name(struct state *state, Brood__SnapshotName *message)
 {
     if (message->name == NULL || message->spec == NULL || message->spec->address == NULL)
-        return "a registered name is not whole";
+        return "a registered name is incomplete";
     struct name_record *record = name_record_new(message->name, g_steal_pointer(&message->spec));
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;
@@ -299,16 +300,16 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_NAME: return restore_name(state, record->name);
     case BROOD__SNAPSHOT_RECORD__KIND_DATA_LOCATION:
         return data_restore(state, record->data_location);
-    default: return "it holds a record of a kind that this version does not know";
+    default: return "it contains an unknown kind of record";
     }
 }
 
 /* Restores the record at `*at` and steps over it. Returns what is wrong with it, or NULL. */
 static const char *restore_next(struct state *state, const uint8_t *bytes, size_t size, size_t *at)
 {
-    if (size - *at < 4) return "it ends within a length";
+    if (size - *at < 4) return "it is truncated within a record's length";
     size_t length = (size_t)little_endian_get(bytes + *at, 4);
-    if (length > size - *at - 4) return "it ends within a record";
+    if (length > size - *at - 4) return "it is truncated within a record";
     message_autofree Brood__SnapshotRecord *record =
         brood__snapshot_record__unpack(NULL, length, bytes + *at + 4);
     const char *fault = record == NULL ? "a record cannot be read" : restore_record(state, record);

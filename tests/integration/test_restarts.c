@@ -271,10 +271,9 @@ START_TEST(one_child_too_often_fails_and_its_siblings_go_on)
     }
     rig_end(rig, "x", 2, 0);
     ck_assert_str_eq(rig_state(rig, "x"), "failed");
-    ck_assert_str_eq(
-        rig_get(rig, "x")->reason,
-        "it ended more often than its supervisor's max_restarts allow (3 within 10 s); "
-        "last: exited with code 2; 'brood restart x' tries again");
+    ck_assert_str_eq(rig_get(rig, "x")->reason,
+                     "exited more often than its supervisor's max_restarts allows (3 within 10 s); "
+                     "last exit: exited with code 2; run 'brood restart x' to try again");
     ck_assert_str_eq(rig_state(rig, "y"), "running");
     ck_assert_uint_gt(child_fencing_token(rig_get(rig, "y")), fence);
     rig_wait(rig, 600000);
@@ -331,14 +330,15 @@ static void try_stop_all(const char *strategy, const char *stops)
     ck_assert_str_eq(rig_state(rig, "c"), "running");
     g_string_truncate(rig->log, 0);
     rig_end(rig, "c", 1, 0);
-    static const char why[] = "children of 'shop' ended more often than its max_restarts allow (2 "
-                              "within 60 s); last 'c': exited with code 1";
+    static const char why[] =
+        "children of 'shop' exited more often than its max_restarts allows (2 "
+        "within 60 s); last exit: 'c': exited with code 1";
     if (stops != NULL) rig_expect(rig, stops);
     for (const char *const *name = (const char *const[]){"a", "b", "c", NULL}; *name != NULL;
          name++) {
         ck_assert_str_eq(rig_state(rig, *name), "failed");
         ck_assert(g_str_has_prefix(rig_get(rig, *name)->reason, why));
-        ck_assert(g_str_has_suffix(rig_get(rig, *name)->reason, " tries again"));
+        ck_assert(g_str_has_suffix(rig_get(rig, *name)->reason, " to try again"));
     }
     ck_assert_str_eq(rig_state(rig, "off"), "stopped");
     ck_assert_str_eq(state_supervisor(rig->state, "shop")->reason, why);

@@ -255,7 +255,7 @@ START_TEST(a_plan_waits_out_the_back_off_of_the_child_that_ended)
     rig_end(rig, "web", 1, 0);
     rig_expect(rig, "-cache -db");
     ck_assert_str_eq(rig_state(rig, "db"), "backoff");
-    ck_assert_str_eq(rig_get(rig, "db")->reason, "'web' has ended: exited with code 1");
+    ck_assert_str_eq(rig_get(rig, "db")->reason, "'web' has terminated: exited with code 1");
     ck_assert_str_eq(rig_state(rig, "web"), "pending");
     rig_change_leader(rig, true);
     rig_wait(rig, 99);
@@ -319,7 +319,7 @@ START_TEST(a_child_that_fits_nowhere_keeps_those_after_it_waiting)
     rig_expect(rig, "-web -cache +db");
     ck_assert_ptr_nonnull(strstr(rig_get(rig, "cache")->reason, "no node fits"));
     ck_assert_str_eq(rig_get(rig, "web")->reason,
-                     "waits for its turn to start: 'db' has ended: exited with code 1");
+                     "waiting for its turn to start: 'db' has terminated: exited with code 1");
     ck_assert_int_eq(rig_do(rig, rig_child("cache", "{}")), FAULT_NONE);
     rig_expect(rig, "+cache +web");
     ck_all_running();

@@ -452,8 +452,8 @@ static void check_end(const struct state *state, const struct deployment *deploy
         if (!succeeded) world_fail("the rollback %s has not succeeded: %s", head->id, head->reason);
     }
     /* One that has ended earlier is only marked when a later deployment takes it back. */
-    bool has_returned =
-        head->state == DEPLOYMENT(ROLLED_BACK) && !g_str_has_suffix(head->reason, "taken it back");
+    bool has_returned = head->state == DEPLOYMENT(ROLLED_BACK) &&
+                        !g_str_has_prefix(head->reason, "it was rolled back by ");
     if (!succeeded && !has_returned) return;
     coverage_count(succeeded ? COVERED_ROLLED_OUT : COVERED_ROLLED_BACK);
     if (succeeded && head->promoted) coverage_count(COVERED_PROMOTED);

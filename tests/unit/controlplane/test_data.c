@@ -165,7 +165,7 @@ START_TEST(a_drain_stops_it_until_the_node_is_undrained)
     start_on_n1(STATE_DIRECTORY);
     must(node_change("n1", NODE(DRAIN)));
     ends();
-    ck_waits("'brood undrain n1' starts it");
+    ck_waits("run 'brood undrain n1' to start it");
     must(node_change("n1", NODE(UNDRAIN)));
     ck_assert_str_eq(place(), "n1");
 }
@@ -192,11 +192,11 @@ START_TEST(a_move_needs_rebind_and_then_goes_to_its_target_alone)
     must(move("n2", true));
     must(node_change("n2", NODE(SILENT)));
     ends();
-    ck_waits("it is to be rebound to 'n2'");
+    ck_waits("waiting to be rebound to 'n2'");
     must(node_change("n2", NODE(HEARD)));
     ck_assert_str_eq(place(), "n2");
     ck_assert_str_eq(event_reason("data_left_behind"),
-                     "its data stays on 'n1': brood moves no data");
+                     "its data stays on 'n1': brood does not move data");
     must(report_spent(state, "db"));
     ck_assert_str_eq(place(), "n2");
 }
@@ -293,7 +293,7 @@ START_TEST(a_new_constraint_does_not_move_it)
     start_on_n1(STATE_DIRECTORY);
     put(STATE_DIRECTORY ",'placement':{'require':['zone == b']}");
     ck_assert(!db()->want_down);
-    ck_assert_ptr_nonnull(strstr(db()->reason, "it is bound to its data, and stays"));
+    ck_assert_ptr_nonnull(strstr(db()->reason, "not moved because it is bound to its data"));
     must(REQUEST(RESTART));
     ends();
     ck_waits("constraint not met 'zone == b'");
@@ -311,7 +311,7 @@ START_TEST(it_follows_another_child_only_when_it_is_rebound)
     must(report(state, "web", CHILD(STOPPED), true));
     must(assign(state, "web", "n2"));
     ck_assert(!db()->want_down);
-    ck_assert_ptr_nonnull(strstr(db()->reason, "it is bound to its data, and stays"));
+    ck_assert_ptr_nonnull(strstr(db()->reason, "not moved because it is bound to its data"));
     if (_i == 1) {
         must(report_spent(state, "db"));
         ck_waits("it follows 'web' to node 'n2', but its data is on node 'n1'");

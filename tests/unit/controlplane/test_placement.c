@@ -240,7 +240,7 @@ START_TEST(a_move_needs_memory_and_reserves_it)
     must(child_request("a", REQUEST(MOVE), "n2"));
     refused(child_request("b", REQUEST(MOVE), "n2"),
             "it needs 3 GiB, and 'n2' has 1 GiB of 4 GiB free");
-    refused(child_request("b", REQUEST(MOVE), NULL), "no other node");
+    refused(child_request("b", REQUEST(MOVE), NULL), "no node other than");
     settle();
     EXPECT("a:n2 b:n1");
     ck_assert(committed_gib("n1") == 3 && committed_gib("n2") == 3);
@@ -434,8 +434,9 @@ START_TEST(a_new_target_moves_the_follower_but_a_job_stays)
     apply_result_clear(&result);
     settle();
     EXPECT("cache:n2 db:n1 dump:n1 vip:n2");
-    ck_assert_str_eq(child("dump")->reason,
-                     "its placement forbids 'n1': it follows 'vip'; it is temporary, and stays");
+    ck_assert_str_eq(
+        child("dump")->reason,
+        "its placement forbids 'n1': it follows 'vip'; not moved because it is temporary");
 }
 END_TEST
 
@@ -556,11 +557,11 @@ START_TEST(what_no_node_has_is_a_warning_and_a_part_of_the_reason)
     const Brood__PlanStep *const *steps = (const Brood__PlanStep *const *)result.plan->pdata;
     ck_assert(steps[0]->n_warnings == 2 && steps[1]->n_warnings == 0 && steps[3]->n_warnings == 1);
     ck_assert_str_eq(steps[0]->warnings[0], "no node has the label 'dsik'");
-    ck_assert_str_eq(steps[0]->warnings[1], "there is no node 'n7'");
+    ck_assert_str_eq(steps[0]->warnings[1], "node 'n7' not found");
     apply_result_clear(&result);
     settle();
     ck_assert(g_str_has_suffix(child("a")->reason,
-                               "; no node has the label 'dsik'; there is no node 'n7'"));
+                               "; no node has the label 'dsik'; node 'n7' not found"));
     boot("n2", 2, "boot");
     result = apply(state, MANIFEST(ENTRY("db", GIB_8)));
     ck_assert_str_eq(((const Brood__PlanStep *)result.plan->pdata[0])->warnings[0],

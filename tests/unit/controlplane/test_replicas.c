@@ -276,8 +276,8 @@ START_TEST(a_drain_moves_one_replica_at_a_time_also_after_a_restore)
     drain(false, -1);
     ck_web("n1! n1? n1?");
     ck_assert(child("plain")->want_down && child_serves(child("web-1")));
-    ck_assert_str_eq(child("web-1")->reason, "its node is being drained, but it waits until "
-                                             "'web-0' is ready, to keep 'web' available");
+    ck_assert_str_eq(child("web-1")->reason, "its node is being drained; waiting for "
+                                             "'web-0' to become ready, to keep 'web' available");
     restore();
     end("web-0");
     must(assign(state, "web-0", "n2"));

@@ -132,7 +132,7 @@ START_TEST(a_supervisor_shows_its_limits_its_plan_and_its_counts)
     ck_assert_str_eq(text_of(response->json, "plan/step"), "starting");
     ck_assert_double_eq(number_of(response->json, "plan/waiting"), 2);
     response = expect(200, "GET", "/v1/children/b", NULL); /* there is no node for the first */
-    ck_assert_ptr_nonnull(strstr(text_of(response->json, "reason"), "waits for its turn"));
+    ck_assert_ptr_nonnull(strstr(text_of(response->json, "reason"), "waiting for its turn"));
     response = expect(200, "GET", "/v1/supervisors/default", NULL);
     ck_assert(cJSON_IsNull(cJSON_GetObjectItem(response->json, "plan")));
     ck_assert(cJSON_IsNull(cJSON_GetObjectItem(response->json, "max_restarts")));

@@ -203,7 +203,7 @@ START_TEST(a_stop_that_had_to_kill_is_told_by_itself)
         ck_assert_str_eq(event->reason, "it was killed");
         if (kinds[i] == KIND(STOP)) {
             const struct child_record *web = state_child(state, "web");
-            ck_assert_str_eq(web->reason, "it was asked to stop, but it was killed");
+            ck_assert_str_eq(web->reason, "stop requested, but it was killed");
             ck_assert_int_eq(web->failure, BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT);
         }
         if (kinds[i] != KIND(REMOVE)) {

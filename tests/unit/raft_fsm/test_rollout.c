@@ -36,7 +36,7 @@ START_TEST(nothing_is_replaced_while_a_member_of_its_group_is_down)
     pass("web-0"), pass("web-1");
     EXPECT("running: 2/done 2/done 1/waiting");
     ck_assert_str_eq(state_deployment(state, current)->head->reason,
-                     "'web-2' waits until 'other' is ready");
+                     "'web-2' is waiting until 'other' is ready");
     DO(deployment_timeout(current, 0, state_revision(state)));
     EXPECT("paused: 2/done 2/done 1/failed");
     DO(deployment_request(current, REQUEST(RESUME)));

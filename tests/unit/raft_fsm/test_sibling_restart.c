@@ -83,7 +83,7 @@ START_TEST(an_update_of_what_waits_for_its_turn_leaves_it_its_reason)
     const struct child_record *child = state_child(state, "b");
     ck_assert_int_eq((int)child->rare->turn, TURN(WAITS));
     ck_assert_uint_eq(child->generation, 2);
-    ck_assert(g_str_has_prefix(child->reason, "waits for its turn to start: "));
+    ck_assert(g_str_has_prefix(child->reason, "waiting for its turn to start: "));
 }
 END_TEST
 

@@ -103,7 +103,8 @@ START_TEST(a_file_that_was_cut_or_changed_is_refused_and_says_so)
     size_t line = strcspn((const char *)bytes->data, "\n") + 1;
     expect_refusal(bytes->data, 0, "it is empty");
     for (guint cut = 1; cut < bytes->len; cut++)
-        expect_refusal(bytes->data, cut, cut < line ? "no snapshot" : "it was cut after");
+        expect_refusal(bytes->data, cut,
+                       cut < line ? "not a brood snapshot" : "it was truncated after");
     for (guint at = 0; at < bytes->len; at++) {
         g_autofree uint8_t *wrong = g_memdup2(bytes->data, bytes->len);
         wrong[at] ^= 0x55;
@@ -111,9 +112,9 @@ START_TEST(a_file_that_was_cut_or_changed_is_refused_and_says_so)
     }
     g_autofree uint8_t *wrong = g_memdup2(bytes->data, bytes->len);
     wrong[bytes->len - 1] ^= 1;
-    expect_refusal(wrong, bytes->len, "does not fit its checksum");
+    expect_refusal(wrong, bytes->len, "does not match its checksum");
     g_byte_array_append(bytes, (const guint8 *)"more", 4);
-    expect_refusal(bytes->data, bytes->len, "4 bytes follow its end");
+    expect_refusal(bytes->data, bytes->len, "4 unexpected bytes after its end");
 }
 END_TEST
 
@@ -123,9 +124,9 @@ START_TEST(another_file_and_other_formats_are_named)
     static const char older[] =
         "brood snapshot 1\n and what is no longer known, in some bytes more";
     static const char other[] = "#!/bin/sh\necho this is a script, and longer than a checksum is\n";
-    expect_refusal((const uint8_t *)later, strlen(later), "it is of format 3");
-    expect_refusal((const uint8_t *)older, strlen(older), "it is of format 1");
-    expect_refusal((const uint8_t *)other, strlen(other), "it is no snapshot of brood");
+    expect_refusal((const uint8_t *)later, strlen(later), "it has format 3");
+    expect_refusal((const uint8_t *)older, strlen(older), "it has format 1");
+    expect_refusal((const uint8_t *)other, strlen(other), "it is not a brood snapshot");
 }
 END_TEST
 

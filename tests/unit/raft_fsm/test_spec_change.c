@@ -176,12 +176,12 @@ START_TEST(those_that_keep_apart_from_now_on_go_apart_as_far_as_there_is_room)
     const Brood__PlanStep *second = g_ptr_array_index(result.plan, 1);
     ck_assert(first->moves && !second->moves && !second->restarts);
     ck_assert_str_eq(first->reason, "its placement forbids 'n1': it keeps apart from 'group:web'");
-    ck_assert_ptr_nonnull(strstr(second->reason, "no other node fits, and it stays"));
+    ck_assert_ptr_nonnull(strstr(second->reason, "no other node fits, so it is not moved"));
     apply_result_clear(&result);
     ck_assert(state_child(state, "web-0")->want_down);
     const struct child_record *stays = state_child(state, "web-1");
     ck_assert(!stays->want_down);
-    ck_assert_ptr_nonnull(strstr(stays->reason, "'brood move web-1' moves it"));
+    ck_assert_ptr_nonnull(strstr(stays->reason, "run 'brood move web-1' to move it"));
     /* It says so only as long as it is true. */
     apply_code(state, report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
     apply_code(state, child_request("web-2", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
@@ -201,7 +201,7 @@ START_TEST(a_node_that_gets_other_labels_stops_nobody_and_its_children_say_so)
     const struct child_record *web = state_child(state, "web");
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__RUNNING);
     ck_assert_str_eq(web->reason, "its placement forbids 'n1': constraint not met 'zone == a'; "
-                                  "'brood move web' moves it");
+                                  "run 'brood move web' to move it");
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
@@ -239,7 +239,8 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
     apply_result_clear(&result);
     const struct child_record *web = state_child(state, "web");
     ck_assert_int_eq(web->want_down, changes[_i].moves);
-    if (!changes[_i].moves) ck_assert_ptr_nonnull(strstr(web->reason, "'brood move web' moves it"));
+    if (!changes[_i].moves)
+        ck_assert_ptr_nonnull(strstr(web->reason, "run 'brood move web' to move it"));
 }
 END_TEST
 

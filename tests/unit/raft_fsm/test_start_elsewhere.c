@@ -56,7 +56,7 @@ START_TEST(a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more)
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__FAILED);
     ck_assert_uint_ne(web->rare->ended_at_ms, 0);
     ck_assert_str_eq(web->reason, "command '/x' does not exist (tried on n2, n1, n4); "
-                                  "'brood restart web' tries again");
+                                  "run 'brood restart web' to try again");
     ck_assert_int_eq((int)web->failure, BAD_COMMAND);
 }
 END_TEST
@@ -69,7 +69,8 @@ START_TEST(where_there_is_no_other_node_it_has_failed_at_once)
                      FAULT_NONE);
     const struct child_record *web = fail_on("n1", BROOD__CHILD_STATUS__FAILURE__BAD_USER);
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__FAILED);
-    ck_assert_str_eq(web->reason, "command '/x' does not exist; 'brood restart web' tries again");
+    ck_assert_str_eq(web->reason,
+                     "command '/x' does not exist; run 'brood restart web' to try again");
 }
 END_TEST
 

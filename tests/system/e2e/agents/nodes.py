@@ -104,7 +104,10 @@ def a_move_is_not_reported_as_done_while_it_waits_for_a_peer(cluster):
     response = cluster.request("POST", "/v1/children/web-1/move?wait=running&timeout_ms=300", {})
     expect_equal(response.status, 504, f"the response to a move that waits: {response}")
     done = cluster.run("move", "web-1", "--timeout", "300ms")
-    expect(done.returncode == 7 and "until 'web-0' is ready" in done.stderr, f"the move: {done}")
+    expect(
+        done.returncode == 7 and "waiting for 'web-0' to become ready" in done.stderr,
+        f"the move: {done}",
+    )
     child = cluster.child("web-1")
     expect_equal(
         (child["pid"], child["ready"], child["move_waits_for"]),

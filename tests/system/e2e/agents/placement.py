@@ -421,7 +421,7 @@ def a_follower_moves_with_its_target_and_memory_limits_must_fit(cluster):
         return child["state"] == "running" and child["node"] == node
 
     said = run("typo", "--dry-run", "--prefer", "dsik == ssd", "--require", "node == n9").stderr
-    expect("no node has the label 'dsik'" in said and "there is no node 'n9'" in said, said)
+    expect("no node has the label 'dsik'" in said and "node 'n9' not found" in said, said)
     expect("'db', which does not exist" in run("vip", "--same-node-as", "db").stderr, "a warning")
     most = cluster.node("n2")["memory_bytes"] * 2 // 3
     run("db", "--prefer", "node == n2", "--memory", str(most))

@@ -140,7 +140,7 @@ def a_job_that_is_run_again_runs_again(cluster):
     expect_equal(cluster.run(*job).returncode, 0, "exit code of a long run")
     done = cluster.run(*job)
     expect_equal(done.returncode, 4, f"exit code while it still runs: {done.stdout}{done.stderr}")
-    expect("has not ended" in done.stderr, f"it does not say why: {done.stderr}")
+    expect("is still in progress" in done.stderr, f"it does not say why: {done.stderr}")
     expect_equal(lines_of(runs), 4, "runs at the end")
     done = cluster.run(*job[:-1], f"echo run >>{runs}")
     expect_equal(done.returncode, 4, f"exit code of another command: {done.stdout}{done.stderr}")

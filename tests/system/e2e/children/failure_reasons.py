@@ -232,7 +232,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     )
     for pid in servers:
         os.kill(pid, signal.SIGCONT)
-    seen("fenced", ("failed",), "fenced", ("stopped when its node's lease ended",))
+    seen("fenced", ("failed",), "fenced", ("stopped because its node's lease expired",))
 
     wait_until(
         "the other one's node has said so, too",

@@ -42,7 +42,7 @@ def a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
         )
         cluster.api("POST", f"/v1/children/{name}/stop?wait=stopped", {})
         expect(os.path.exists(note), f"{name}: the work was not saved")
-        expect_equal(cluster.child(name)["reason"], "it was asked to stop", "reason")
+        expect_equal(cluster.child(name)["reason"], "stop requested", "reason")
 
 
 @scenario(servers=1, agents=1, seconds=90)

@@ -97,7 +97,7 @@ def one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the_midd
     )
     shown = cluster.api("GET", "/v1/supervisors/shop", server=other)["plan"]
     expect(
-        shown and shown["step"] == "stopping" and "'db' has ended" in shown["reason"],
+        shown and shown["step"] == "stopping" and "'db' has terminated" in shown["reason"],
         f"the plan is not shown: {shown}",
     )
     cluster.kill(f"server-{leader}")
@@ -192,7 +192,7 @@ def a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
 
     bad = supervisor("one", "stop_child")
     expect(
-        "max_restarts allow (3 within 60 s)" in bad["reason"]
+        "max_restarts allows (3 within 60 s)" in bad["reason"]
         and "exited with code 3" in bad["reason"],
         f"its reason is '{bad['reason']}'",
     )
@@ -260,7 +260,7 @@ def one_that_crashes_among_99_disturbs_none_of_them(cluster):
         time.sleep(0.5)
     limited = cluster.wait_state("limited", "failed", seconds=10 * cluster.slow)
     expect(
-        "max_restarts allow (6 within 600 s)" in limited["reason"]
+        "max_restarts allows (6 within 600 s)" in limited["reason"]
         and "exited with code 3" in limited["reason"],
         f"its reason is '{limited['reason']}'",
     )

@@ -335,7 +335,7 @@ def run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
     stubborn = ["/bin/sh", "-c", "trap '' TERM; exec sleep 100000"]
     cluster.api("PUT", "/v1/supervisors/shop", {"name": "shop"}, status=201)
     for name, supervisor, removed, code, words in (
-        ("web", "default", "children/web", TIMEOUT, "once the removed child"),
+        ("web", "default", "children/web", TIMEOUT, "waiting for the removed child"),
         ("db", "shop", "supervisors/shop", CONFLICT, "being removed"),
     ):
         run = ("run", name, "--supervisor", supervisor)

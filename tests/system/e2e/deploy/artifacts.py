@@ -722,7 +722,7 @@ def blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     expect_blobs()
     done = cluster.run("rollback", pruning["deployment"])
     expect(
-        done.returncode == 3 and "'brood push' the file" in done.stdout + done.stderr,
+        done.returncode == 3 and "the file with 'brood push'" in done.stdout + done.stderr,
         f"a rollback to a blob that is gone: {done}",
     )
     expect_equal(cluster.child("other")["state"], "running", "what ran before that rollback")

@@ -261,7 +261,7 @@ def a_used_id_is_refused(cluster):
         expect_equal(
             fourth.process.wait(20 * cluster.slow), 1, "exit code of a server with a used id"
         )
-        expect("never used twice" in fourth.log_text(), "it did not say that the id was used")
+        expect("cannot be reused" in fourth.log_text(), "it did not say that the id was used")
         fifth = grown.join(5)
         wait_voters(fifth, (1, 2, 3, 5))
 

@@ -289,7 +289,7 @@ def a_restore_overwrites_nothing(cluster):
         cut.truncate(200)
     refused = restore(cluster, file, server)
     expect(
-        refused.returncode == 1 and "it was cut" in refused.stderr,
+        refused.returncode == 1 and "it was truncated" in refused.stderr,
         f"restore of one that was cut: {refused}",
     )
     expect(set(os.listdir(server.directory)) <= {"lock"}, "a refused restore has left something")

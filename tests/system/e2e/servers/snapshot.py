@@ -89,10 +89,10 @@ def a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
     with open(file, "rb") as whole:
         content = whole.read()
     for name, wrong, why in (
-        ("cut", content[:-100], "it was cut after"),
+        ("cut", content[:-100], "it was truncated after"),
         ("changed", content[:90] + b"?" + content[91:], "damaged"),
         ("empty", b"", "it is empty"),
-        ("other", b'{"name": "web"}\n' * 9, "no snapshot of brood"),
+        ("other", b'{"name": "web"}\n' * 9, "not a brood snapshot"),
     ):
         with open(path_of(cluster, name), "wb") as damaged:
             damaged.write(wrong)
