@@ -1,4 +1,4 @@
-/* agent: becomes a warden, which starts the agent proper (`agent-worker`) with the same options. */
+/* agent: executes the warden, which starts `agent-worker` with the same options. */
 #include "config.h"
 
 #include "agent/agent.h"
@@ -92,7 +92,7 @@ static bool listens_on_loopback(void)
     return address_is_loopback(address);
 }
 
-/* What is wrong with the servers' addresses and the options for TLS; NULL: nothing. */
+/* Validates --servers and the TLS options. Returns an error message, or NULL if they are valid. */
 static const char *find_connection_fault(void)
 {
     bool tls = options.tls_ca != NULL;
@@ -157,8 +157,8 @@ static bool resolve_log_group(void)
     return false;
 }
 
-/* The modes of the directories above the logs are the administrator's, and an ACL may grant what
- * they deny, so this only warns. */
+/* Only warns: the administrator controls the modes of the parent directories, and an ACL may grant
+ * access that the modes deny. */
 static void warn_of_closed_directories(const char *directory)
 {
     struct stat status;
@@ -263,7 +263,8 @@ static bool node_token_read(const char *data_dir, char **secret)
     return token_read_file(path, false, secret);
 }
 
-/* EXIT_DONE: it is this node's token. EXIT_DENIED: it is not. Otherwise it is not known. */
+/* Returns EXIT_DONE if `secret` is this node's token, EXIT_DENIED if it is not, and another exit
+ * code if the check failed. */
 static int verify_token(const char *node, const char *secret)
 {
     int exit_code = EXIT_DONE;
@@ -301,7 +302,7 @@ static int offer(const char *node, const char *join_token, const char *secret)
     return EXIT_DONE;
 }
 
-/* Never with the node's former secret: that may have been revoked because it was stolen. */
+/* Never reuses the node's former secret, which may have been revoked because it was stolen. */
 static int join(const char *node, const char *data_dir, const char *join_token)
 {
     g_autofree char *offered = g_build_filename(data_dir, OFFERED_FILE, NULL);
@@ -499,7 +500,7 @@ const struct command agent_command = {
 static int run_agent_reload(const struct invocation *call)
 {
     (void)call;
-    /* Settings that the next start would refuse are best reported now. */
+    /* Report invalid settings now, before they make the next start fail. */
     if (options.servers != NULL && !check_options()) return EXIT_USAGE;
     if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
     g_autoptr(GError) error = NULL;

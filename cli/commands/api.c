@@ -1,4 +1,4 @@
-/* api: any request, for what has no command of its own. */
+/* api: sends any request to the REST API. */
 #include "cli/command.h"
 #include "model/limits.h"
 #include <stdio.h>
@@ -16,7 +16,7 @@ static const struct cli_option api_options[] = {
 
 static const char *const methods[] = {"GET", "PUT", "POST", "PATCH", "DELETE", "HEAD", NULL};
 
-/* What has been printed: JSON that does not end its last line gets a line end. */
+/* Tracks the output, so that a final newline can be added to JSON that lacks one. */
 struct printed {
     bool is_json;
     char last;
@@ -32,7 +32,7 @@ static void print_bytes(const char *bytes, size_t size, void *data)
     fflush(stdout);
 }
 
-/* A GET is printed as it comes, since it may have no end. */
+/* The response to a GET is printed as it arrives, because it may be an endless stream. */
 static int send_and_print(struct api *api, const struct api_request *request)
 {
     g_auto(api_response) response = {0};

@@ -122,7 +122,8 @@ static void add_children(cJSON *children, const cJSON *deployment)
     }
 }
 
-/* In turn: all have begun already, so it takes as long as the slowest. */
+/* Waits for the rollouts one by one. They run concurrently, so this takes as long as the slowest.
+ */
 static int await_rollouts(struct api *api, cJSON *report, int64_t deadline_ms)
 {
     cJSON *deployments = cJSON_AddArrayToObject(report, "deployments");
@@ -141,22 +142,22 @@ static int await_rollouts(struct api *api, cJSON *report, int64_t deadline_ms)
     return worst;
 }
 
-/* One with a schedule is not run by an apply. */
+/* Scheduled jobs are excluded, because an apply does not run them. */
 static bool is_job(const cJSON *child)
 {
     return !json_is(json_member(child, "spec"), "restart", "permanent") &&
            !cJSON_IsObject(json_member(child, "schedule"));
 }
 
-/* `response` is the job before and afterwards. */
+/* `response` holds the job on entry, and its latest state on return. */
 static int await_job(struct api *api, const char *name, int64_t deadline_ms, cJSON *children,
                      struct api_response *response)
 {
-    /* The job's own exit code could be taken for one of ours. */
+    /* Do not pass on the job's exit code: it could be mistaken for one of brood's. */
     struct job job = {.name = name, .timeout_ms = deadline_ms, .failure_code = EXIT_ROLLOUT_FAILED};
     if (deadline_ms != INT64_MAX) job.timeout_ms -= monotonic_ms();
     int exit_code = job_await(api, &job, response);
-    /* What has completed may be a later run. */
+    /* The run that completed may be a later one. */
     if (exit_code != EXIT_ROLLOUT_FAILED && json_is(response->json, "state", "completed"))
         return EXIT_DONE;
     g_autofree char *output = rollout_show_output(api, name);
@@ -197,8 +198,8 @@ static bool get_children(struct api *api, const cJSON *step, struct api_response
     return true;
 }
 
-/* Adds to each step, as "results", how its child or its replicas are now; `until_completed`: after
- * waiting for those that are jobs. */
+/* Adds the current state of each step's child or replicas to the step, as "results". With
+ * `until_completed`, first waits for the jobs among them. */
 static int add_results(struct api *api, cJSON *report, bool until_completed, int64_t deadline_ms)
 {
     int worst = EXIT_DONE;
@@ -232,7 +233,7 @@ static bool is_stopped(const cJSON *step)
     return cJSON_GetArraySize(results) > 0;
 }
 
-/* What a successful rollout has not shown. */
+/* Prints what a successful rollout has not verified. */
 static void print_caveats(const cJSON *report)
 {
     unsigned unchecked = 0, jobs = 0;
@@ -264,7 +265,7 @@ static void print_caveats(const cJSON *report)
     printf("jobs that will not be restarted or moved (restart: temporary): %u\n", jobs);
 }
 
-/* A service that is stopped takes a new template without running it, so it may well be broken. */
+/* A stopped service accepts a new template without running it, so the template may be broken. */
 static int check_tried(const cJSON *report)
 {
     const cJSON *step = NULL;

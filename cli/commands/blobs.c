@@ -17,7 +17,7 @@ static const struct cli_option push_options[] = {
     {0},
 };
 
-/* Without the bytes first: the cluster may have them. */
+/* First tries without the content, because the cluster may already have the file. */
 static int push(struct api *api, const char *name, struct summed_file *file)
 {
     static const char *const headers[] = {"Content-Type: application/octet-stream", NULL};

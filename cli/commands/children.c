@@ -53,7 +53,7 @@ static void pending_clear(void *data)
     g_ptr_array_unref(pending->children);
 }
 
-/* `response` has the service or the child. */
+/* `response` holds the service or the child. */
 static void print_for_scripts(const struct api_response *response, const char *name,
                               const struct action *action)
 {
@@ -143,7 +143,7 @@ static int await_child(struct api *api, const struct pending *pending, const cha
     bool is_replica = pending->resource.service != NULL;
     g_auto(api_response) response = {0};
     wait->first_fencing_token = 0;
-    /* A replica may have been on its way out, after a scale-down for example. */
+    /* A replica may have been removed meanwhile, for example after a scale-down. */
     if (!wait_child(api, name, wait, &response))
         return is_replica && response.status == 404 ? EXIT_DONE : api_fail(&response);
     const cJSON *binding = json_member(response.json, "binding");
@@ -177,7 +177,7 @@ static int await_action(struct api *api, const struct pending *pending, const st
     return worst;
 }
 
-/* Sends all requests first, so that they stop and start side by side. */
+/* Sends all requests before waiting, so that the children stop and start concurrently. */
 static int send_and_await(struct api *api, char **names, int count, const struct action *action,
                           const char *body)
 {
@@ -359,7 +359,7 @@ const struct command signal_command = {
 
 /* ---------------------------------------------------------------- reload */
 
-#define RELOAD_TIMEOUT_MS 120000 /* above that of a hook */
+#define RELOAD_TIMEOUT_MS 120000 /* longer than a hook's timeout */
 #define POLL_MAX_MS 10000
 
 static const struct cli_option reload_options[] = {
@@ -369,7 +369,7 @@ static const struct cli_option reload_options[] = {
     {0},
 };
 
-/* `response` has the child, and is replaced by newer ones. */
+/* `response` holds the child, and is updated as the child changes. */
 static int await_reload(struct api *api, const char *name, int64_t end_ms,
                         struct api_response *response)
 {
@@ -393,7 +393,7 @@ static int await_reload(struct api *api, const char *name, int64_t end_ms,
                         reason != NULL ? reason : "exited during the reload");
 }
 
-/* A replica that was not running has not been asked, and has no `reload`. */
+/* A replica that was not running got no reload request, and has no `reload` field. */
 static int await_replicas_reload(struct api *api, const struct resource *resource, int64_t limit_ms)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);

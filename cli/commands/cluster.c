@@ -147,7 +147,7 @@ static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *w
     return EXIT_TIMED_OUT;
 }
 
-/* Polls until the server votes, or is gone; also through an election. */
+/* Polls until the server is a voter (or, without `voter`, is removed). Tolerates elections. */
 static int await_server(struct api *api, unsigned id, bool voter, int64_t deadline_ms)
 {
     if (options.no_wait) return EXIT_DONE;

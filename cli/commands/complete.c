@@ -22,7 +22,7 @@ static void offer_options(const char *prefix, const struct cli_option *option)
     }
 }
 
-/* The commands of one word if `family` is NULL; else the second words after `family`. */
+/* Offers the one-word commands if `family` is NULL, and otherwise the subcommands of `family`. */
 static void offer_commands(const char *prefix, const char *family)
 {
     for (size_t i = 0; commands[i] != NULL; i++) {
@@ -47,7 +47,7 @@ static char *argument_kind(const char *usage, int position)
     return NULL;
 }
 
-/* The list that has the names of this kind, for g_free; NULL if there is none. */
+/* The API path that lists names of this kind, for g_free; NULL if there is none. */
 static char *list_path(const char *kind, const char *prefix)
 {
     if (g_strcmp0(kind, "NAME") == 0) return api_path("/v1/children?prefix=", prefix, "");

@@ -1,7 +1,5 @@
-/* dev: a whole cluster of real processes on this machine.
- *
- * One loop. Its events: a process of ours has ended (SIGCHLD), a unit is to be started again (its
- * timer), a stop signal (SIGINT, SIGTERM, SIGHUP), a limit of ending has passed. */
+/* dev: runs a cluster of real processes on this machine. A single event loop handles process exits
+ * (SIGCHLD), restart timers, stop signals (SIGINT, SIGTERM, SIGHUP) and the shutdown timeout. */
 #include "base/files/folder.h"
 #include "base/log/log.h"
 #include "cli/command.h"
@@ -20,7 +18,7 @@
 
 #define RESTART_MS 1000
 #define SHORT_LIFE_MS 3000
-#define SHORT_LIVES_MAX 5 /* in a row, of one unit that ends by itself: it will not come up */
+#define SHORT_LIVES_MAX 5 /* give up after this many quick exits of a unit in a row */
 #define SERVERS_LIMIT_MS 4000
 #define LEFTOVER_PAUSE_MS 50
 #define LEASE_DEFAULT_MS 3000
@@ -80,7 +78,7 @@ static void on_limit(uv_timer_t *timer)
     dev_move_on(dev);
 }
 
-/* Agents leave while the servers can still record it; then the servers end. */
+/* Stops the agents first, so that the servers can record their departure, and then the servers. */
 static void dev_move_on(struct dev *dev)
 {
     if (dev->phase == PHASE_AGENTS_LEAVE &&
@@ -112,7 +110,7 @@ static void dev_end(struct dev *dev, int exit_code)
         struct unit *unit = g_ptr_array_index(dev->units, i);
         uv_timer_stop(&unit->timer);
     }
-    dev_signal_all(dev, DEV_AGENT, SIGTERM); /* each of their children has its own time */
+    dev_signal_all(dev, DEV_AGENT, SIGTERM); /* each child has its own stop timeout */
     dev_move_on(dev);
 }
 
@@ -150,7 +148,7 @@ static char *end_text(int status)
     return g_strdup_printf("exited with code %d", WEXITSTATUS(status));
 }
 
-/* The last lines of what it wrote. */
+/* Prints the last lines of the unit's log. */
 static void print_log_end(const struct unit *unit)
 {
     g_autofree char *text = NULL;
@@ -172,7 +170,7 @@ static void unit_ended(struct unit *unit, int status)
     unit->pid = 0;
     if (dev->phase != PHASE_UP) return;
     if (unit->kind == DEV_AGENT) {
-        /* The worker has outlived its warden, and becomes the next one. */
+        /* A worker that outlives its warden becomes the new warden. */
         pid_t adopted = dev_process_adopted(unit->pid_file);
         if (adopted != 0) {
             unit->pid = adopted;
@@ -267,8 +265,8 @@ static bool dev_lock(const char *directory, int *lock)
     return false;
 }
 
-/* What an earlier run has left behind (it was killed) holds the ports and the data; it has received
- * our parent-death signal, or gets SIGTERM now. */
+/* Processes left by an earlier run that was killed still hold the ports and the data. They have
+ * received the parent-death signal, or get SIGTERM now. */
 static void dev_await_leftovers(struct dev *dev)
 {
     for (guint i = 0; i < dev->units->len; i++) {

@@ -161,7 +161,8 @@ static enum template_outcome render(struct writer *writer)
     return outcome;
 }
 
-/* Those of the file that it replaces, or 0644. Only root can give a file away. */
+/* Copies the owner and mode of the replaced file, or sets mode 0644. Only root can change the
+ * owner. */
 static bool copy_owner_and_mode(const struct new_file *file, const struct stat *old, GError **error)
 {
     const char *part = new_file_part(file);
@@ -176,7 +177,7 @@ static bool send_signal(const struct writer *writer, GError **error)
     g_autofree char *text = NULL;
     gint64 pid;
     if (!g_file_get_contents(options.pid_file, &text, NULL, error)) return false;
-    /* 0 and below would mean many processes. */
+    /* kill() with a pid of 0 or less would signal many processes. */
     if (!g_ascii_string_to_signed(g_strstrip(text), 10, 1, G_MAXINT, &pid, NULL))
         return error_set(error, ERROR_INVALID, "'%s' does not contain a process id",
                          options.pid_file);
@@ -264,7 +265,7 @@ static int write_once(struct writer *writer)
             return command_fail(EXIT_NO_SERVER,
                                 "nothing was written: cannot get the members from the servers");
     }
-    if (outcome == TEMPLATE_TOO_MANY) return EXIT_FAILED; /* render has said why */
+    if (outcome == TEMPLATE_TOO_MANY) return EXIT_FAILED; /* render() has logged the reason */
     if (outcome == TEMPLATE_DENIED)
         return command_fail(
             EXIT_DENIED,

@@ -23,7 +23,7 @@ static const struct cli_option events_options[] = {
 };
 
 struct events {
-    GString *line; /* the part of a line that has come */
+    GString *line; /* the incomplete line received so far */
     guint64 after;
     bool has_after;
 };
@@ -74,8 +74,8 @@ static char *events_path(const struct events *events)
     return g_string_free(path, FALSE);
 }
 
-/* Follows through the loss of servers: every one of them has the same events under the same
- * indexes. */
+/* With --follow, resumes on another server after a failure: all servers have the same events at the
+ * same indexes. */
 static int read_events(struct api *api, struct events *events)
 {
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */

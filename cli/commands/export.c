@@ -1,4 +1,4 @@
-/* export: what there is, as manifests that apply takes. */
+/* export: prints the current specs as manifests for apply. */
 #include "cli/command.h"
 #include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_vars.h"

@@ -1,4 +1,4 @@
-/* groups: the groups and their members, and to join and leave one. */
+/* groups: lists groups and their members; joins or leaves a group. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>

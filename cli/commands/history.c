@@ -110,8 +110,8 @@ static char *find_updater(struct api *api, const char *service, const cJSON *at)
     return NULL;
 }
 
-/* Whoever began a deployment is not the author of what joined it later: a new secret, or its
- * rollback. A service gets its revision at once, but a child only when its step begins. */
+/* The author of a deployment is not the author of later additions to it, such as a new secret or
+ * its rollback. A service gets its revision at once, but a child only when its step begins. */
 static void correct_author(struct api *api, const struct resource *resource, cJSON *generation)
 {
     cJSON *origin = json_member(generation, "origin");
@@ -216,7 +216,7 @@ static int diff_generations(struct api *api, const struct invocation *call, cJSO
     return EXIT_DONE;
 }
 
-/* What sets a new child apart from the defaults. */
+/* The fields in which a new child differs from the defaults. */
 static cJSON *diff_of_new(const Brood__ChildSpec *spec)
 {
     Brood__ChildSpec blank = BROOD__CHILD_SPEC__INIT;
@@ -227,7 +227,7 @@ static cJSON *diff_of_new(const Brood__ChildSpec *spec)
     return diff;
 }
 
-/* NULL: it is not known. */
+/* Returns NULL if the difference cannot be determined. */
 static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifest)
 {
     if (manifest->supervisor_spec == NULL) return NULL;

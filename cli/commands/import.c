@@ -99,8 +99,8 @@ static char *read_link(const char *path)
     return g_file_read_link(path, NULL);
 }
 
-/* Runs a program to its end. Its standard output, for g_free; NULL with `error` unless it exited
- * with 0. */
+/* Runs a program and waits for it. Returns its standard output, for g_free, or NULL with `error`
+ * unless it exited with code 0. */
 static char *import_output_of(const char *const *command, GError **error)
 {
     g_autofree char *output = NULL, *errors = NULL;
@@ -157,7 +157,7 @@ static void on_interrupt(int signal)
     interrupted = signal;
 }
 
-/* A process with the child's command line, or the supervisor of its format. */
+/* Whether the process has the child's command line, or is the supervisor for the child's format. */
 static bool is_conflicting_process(const struct draft *child, const char *process,
                                    const char *command)
 {
@@ -189,7 +189,7 @@ static bool may_run_here(const struct draft *child)
         g_autofree char *state = import_output_of(show, NULL);
         if (g_strcmp0(state, "inactive\n") != 0 && g_strcmp0(state, "failed\n") != 0) return true;
     }
-    /* runsv and its kin keep this FIFO open. */
+    /* runsv and similar supervisors keep this FIFO open. */
     g_autofree char *control = g_build_filename(child->path, "supervise", "control", NULL);
     int fifo = open(control, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
     if (fifo >= 0) close(fifo);
@@ -203,7 +203,8 @@ static bool may_run_here(const struct draft *child)
     return false;
 }
 
-/* Why a trial could do harm; NULL: no reason is known. `response` has the child of its name. */
+/* Returns why a test run could do harm, or NULL. `response` holds the cluster's child of the same
+ * name. */
 static const char *reason_not_to_try(const struct draft *child, const struct api_response *response)
 {
     if (child->is_job) return "it is a job, and a test run would have side effects";
@@ -216,7 +217,7 @@ static const char *reason_not_to_try(const struct draft *child, const struct api
                                : NULL;
 }
 
-/* One start, in no group: no client should find it. */
+/* Creates the test child. It starts only once and joins no group, so that no client finds it. */
 static bool create(struct api *api, const struct draft *child, const char *name,
                    struct api_response *response)
 {
@@ -291,7 +292,7 @@ static int import_check(const struct import *import)
     int exit_code = EXIT_DONE;
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
-    /* The first signal removes the trial; a second one ends the program. */
+    /* The first signal removes the test child; a second one terminates the program. */
     struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND};
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
@@ -312,7 +313,7 @@ static int import_check(const struct import *import)
 
 /* ---------------------------------------------------------------- the command */
 
-/* Without those that belong to the machine itself, or to brood. */
+/* Lists the running units, except those of the operating system and of brood. */
 static char **running_units(GError **error)
 {
     static const char own[] = "^(systemd-|dbus|user@|brood-|(\\w+-)?getty[@.])";

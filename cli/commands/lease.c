@@ -25,7 +25,7 @@ static const struct cli_option wait_options[] = {
     {0},
 };
 
-/* Prints the response for -o json, and otherwise what `print` makes of it. */
+/* Prints the raw response for -o json, and otherwise calls `print`. */
 static int show(const struct api_response *response, void (*print)(const Brood__Cluster *cluster))
 {
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
@@ -64,7 +64,7 @@ static int fail_pending(const Brood__Cluster *cluster)
                         nodes);
 }
 
-/* Sends the patch, and polls until every live node has applied it; also through an election. */
+/* Sends the patch, and polls until every live node has applied it. Tolerates elections. */
 static int change(struct api *api, const Brood__ClusterPatch *patch,
                   void (*print)(const Brood__Cluster *cluster))
 {

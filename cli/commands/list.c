@@ -9,7 +9,7 @@
 #include <string.h>
 
 #define WATCH_QUERY_MS 30000
-#define WATCH_PAGES_MS 2000 /* with more than one page a change in a later one wakes nobody */
+#define WATCH_PAGES_MS 2000 /* poll: a blocking query misses changes after the first page */
 #define WATCH_PAUSE_MS 100
 #define SHOWN_EVENTS 15
 
@@ -197,7 +197,7 @@ const struct command ps_command = {
     .run = run_ps,
 };
 
-/* The newest ones, newest last. */
+/* Prints the most recent events, oldest first. */
 static void show_events(const struct api_response *response)
 {
     const cJSON *items = pages_items(response), *event = NULL;

@@ -1,4 +1,4 @@
-/* logs: what a child wrote, and writes. */
+/* logs: prints or follows the output of a child or service. */
 #include "cli/command.h"
 #include "cli/wait/job.h"
 #include "cli/wait/log_follower.h"
@@ -42,9 +42,9 @@ static int report_failure(const struct api_response *response)
 
 /* ---------------------------------------------------------------- following */
 
-/* Whether the child has ended or is removed; if so, prints which. A stream's regular end does not
- * prove it: behind a proxy that speaks HTTP/1.0 to the server, a broken stream ends regularly too.
- */
+/* Returns whether the child has finished or was removed, and prints which. A clean end of the
+ * stream does not prove this: behind a proxy that uses HTTP/1.0 to the server, a broken stream also
+ * ends cleanly. */
 static bool confirm_end(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "?stale");
@@ -67,12 +67,12 @@ static bool confirm_epoch_end(struct api *api, const char *name)
            json_number(response.json, "pid") <= 0;
 }
 
-/* Until the child has ended or is removed, whatever becomes of servers meanwhile. */
+/* Follows until the child has finished or is removed, and reconnects when a server fails. */
 static int follow(struct api *api, const char *name, const char *path)
 {
     struct log_follower follower = {0};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
-    uint64_t index = 0;                 /* the newest that a server has had */
+    uint64_t index = 0;                 /* the highest index seen from any server */
     api_learn_servers(api);
     for (;;) {
         bool resumes = log_follower_has_begun(&follower);

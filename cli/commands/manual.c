@@ -1,13 +1,13 @@
-/* manual: for the build; writes a man page from each command's row. */
+/* manual: used by the build to write a man page from each `struct command`. */
 #include "config.h"
 
 #include "cli/command.h"
 #include <stdio.h>
 #include <string.h>
 
-static GString *page; /* that is being written */
+static GString *page; /* the page that is being written */
 
-/* Text as roff wants it: what looks like a dash, a quote or a control line stays what it is. */
+/* Appends text, escaping the characters that roff would interpret. */
 static void add_text(const char *text)
 {
     static const struct {
@@ -47,7 +47,7 @@ static void add_description(const char *text)
             g_string_append(page, ".PP\n");
         }
         if (**line == '\0') continue;
-        g_string_append(page, "\\&"); /* a dot at the beginning is a dot */
+        g_string_append(page, "\\&"); /* keeps a leading dot from being read as a roff request */
         add_text(g_strchug(*line));
         g_string_append_c(page, '\n');
     }
@@ -180,7 +180,7 @@ static int run_manual(const struct invocation *call)
         write_command(commands[i]);
         saved = save(call->arguments[0], name);
     }
-    write_overview(); /* last: make sees by it that all are there */
+    write_overview(); /* last, because make uses this page as its target */
     saved = saved && save(call->arguments[0], "brood");
     g_string_free(page, TRUE);
     return saved ? EXIT_DONE : EXIT_FAILED;

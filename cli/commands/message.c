@@ -18,7 +18,7 @@ static const struct cli_option message_options[] = {
     {0},
 };
 
-/* The message: as it is given, or "-" for what stdin has. NULL after an error message. */
+/* Returns `given`, or standard input if it is "-". NULL after an error message. */
 static char *read_message(const char *given)
 {
     if (strcmp(given, "-") != 0) return g_strdup(given);

@@ -1,4 +1,4 @@
-/* register, unregister: names for what brood does not run. whereis: looks up any name. */
+/* register, unregister: names for external services. whereis: looks up any name. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include <stdio.h>

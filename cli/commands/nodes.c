@@ -28,7 +28,7 @@ static void cell_lease(struct table *table, const cJSON *remaining_ms)
     else table_add(table, NULL);
 }
 
-/* What is committed, and what the node has. */
+/* Committed memory and capacity. */
 static void cell_memory(struct table *table, const cJSON *node)
 {
     uint64_t committed = (uint64_t)json_number(node, "memory_committed_bytes");
@@ -107,13 +107,13 @@ static void name_bound(const cJSON *children, const char *node)
     }
 }
 
-/* Reports which of `moved`, the children that ran on the node, no other node takes. */
+/* Reports the children in `moved` (those that ran on the node) that cannot be placed elsewhere. */
 static int name_unplaced(struct api *api, const cJSON *moved)
 {
     int exit_code = EXIT_DONE;
     const cJSON *child = NULL;
     struct wait wait = wait_for(WAIT_RUNNING, WAIT_PLACE_MS); /* for all of them */
-    wait.stable_ms = 0;                                       /* they have a place */
+    wait.stable_ms = 0;                                       /* being placed is enough */
     cJSON_ArrayForEach(child, moved)
     {
         const char *name = name_of(child);

@@ -43,7 +43,7 @@ struct follower {
     struct notifier *notifier;
     struct delivery *delivery;
     const char *state_name, *state_path;
-    cJSON *stored;     /* the `meta` that the cluster has; NULL: not known */
+    cJSON *stored;     /* the `meta` stored in the cluster; NULL: unknown */
     bool loaded;       /* the predecessor's state has been read */
     char *store_error; /* why writes have been failing; NULL if the last one succeeded */
     bool is_blind;     /* the last attempt to read the problems failed */
@@ -58,7 +58,8 @@ static bool send_request(struct follower *follower, const char *method, const ch
                     &(struct api_request){.method = method, .path = path, .body = body}, response);
 }
 
-/* For a response that has a good status, but the wrong content. Takes `error`; returns false. */
+/* Marks a response with a success status but invalid content as failed. Takes ownership of `error`;
+ * returns false. */
 static bool reject_response(struct api_response *response, char *error)
 {
     response->exit_code = EXIT_FAILED;

@@ -30,7 +30,7 @@ static const struct cli_option run_options[] = {
     {0},
 };
 
-/* Did this very write change the record? */
+/* Whether this write changed the record. */
 static bool has_changed(const struct api_response *response)
 {
     return (uint64_t)json_number(response->json, "modify_index") == response->index;
@@ -73,7 +73,7 @@ static bool has_schedule(const cJSON *spec)
     return json_member(spec, "schedule") != NULL;
 }
 
-/* Has it ended by itself? A child that was stopped stays down until `brood start`. */
+/* Whether the child exited by itself. A child that was stopped stays down until `brood start`. */
 static bool is_over(const cJSON *child)
 {
     const char *state = json_string(child, "state");
@@ -94,10 +94,11 @@ static bool start_again(struct api *api, const char *name, struct api_response *
 
 static bool prints_progress(void)
 {
-    return output_is_for_people() && !options.attach; /* then all that is printed is the job's */
+    return output_is_for_people() && !options.attach; /* --attach prints only the job's output */
 }
 
-/* A dry run responds with them; a write responds with the child, whose placement has them. */
+/* A dry run returns the warnings directly. After a real write they are read from the child's
+ * placement explanation. */
 static void print_warnings(struct api *api, const cJSON *spec, const struct api_response *written)
 {
     if (json_member(spec, "placement") == NULL && json_member(spec, "limits") == NULL) return;
@@ -145,7 +146,7 @@ static void warn_of_lost_schedule(struct api *api, const char *name,
     }
 }
 
-/* Writes the spec, and sees to it that this leads to a run. */
+/* Writes the spec, and starts the child if the write did not. */
 static bool begin(struct api *api, const cJSON *spec, bool begins_run,
                   struct api_response *response)
 {
@@ -171,7 +172,7 @@ static void print_result(const char *name, const struct api_response *response, 
     else if (waited) show_state_line(name, response->json);
 }
 
-/* `response` is that to the write, and afterwards the child's last JSON. */
+/* `response` holds the response to the write on entry, and the child's latest state on return. */
 static int await_end(struct api *api, const char *name, struct api_response *response)
 {
     struct job job = {.name = name,

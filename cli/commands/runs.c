@@ -1,4 +1,4 @@
-/* runs, dismiss: the past runs of a job, and its open failure. */
+/* runs, dismiss: list the past runs of a job, and acknowledge its failure. */
 #include "cli/command.h"
 #include "cli/output/human.h"
 #include "cli/output/show.h"

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define TRIES 10 /* a child's index also moves with its status */
+#define TRIES 10 /* a child's index also changes with its status */
 
 static void cell_key(struct table *table, const cJSON *member)
 {
@@ -166,7 +166,7 @@ static int run_secret_key(const struct invocation *call)
         return command_fail(EXIT_FAILED, "cannot get random bytes: %s", g_strerror(errno));
     g_autofree char *key = g_base64_encode(random, sizeof random);
     g_autofree char *text = g_strconcat(key, "\n", NULL);
-    /* Never over an existing key: all that it has sealed would be lost. */
+    /* Never overwrite a key: all secrets sealed with it would be lost. */
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || !new_file_write_all(fd, text, strlen(text)) || fsync(fd) != 0)
         exit_code = command_fail(EXIT_FAILED, "cannot create '%s': %s", path, g_strerror(errno));
@@ -256,7 +256,7 @@ static int report_reseal(struct api_response *response)
                                           "--secrets-key-file on all servers");
 }
 
-/* A request re-seals as much as fits into a log entry, so it is repeated while that helps. */
+/* One request re-seals as much as fits into a log entry, so repeat it while it makes progress. */
 static int run_secret_reseal(const struct invocation *call)
 {
     const struct api_request request = {.method = "POST",

@@ -1,5 +1,5 @@
-/* server: its flags; the program is server/server_main.c. server check: what the directory of a
- * stopped server holds. */
+/* server: the options; the program itself is in server/server_main.c. server check: inspects the
+ * data directory of a stopped server. */
 #include "cli/command.h"
 #include "cli/secret_input.h"
 #include "controlplane/consensus/raft_inspect.h"
@@ -82,9 +82,9 @@ static int run_server(const struct invocation *call)
 {
     (void)call;
     g_autoptr(GError) error = NULL;
-    signal(SIGPIPE, SIG_IGN); /* before any thread: libcurl puts back what it finds */
-    signal(SIGHUP, SIG_IGN);  /* until it has files that can be read again */
-    signal(SIGXFSZ, SIG_IGN); /* a file that may not grow is a failed write, not an end */
+    signal(SIGPIPE, SIG_IGN); /* before any thread: libcurl restores the handler that it finds */
+    signal(SIGHUP, SIG_IGN);  /* until the server installs its reload handler */
+    signal(SIGXFSZ, SIG_IGN); /* exceeding the file size limit must only fail the write */
 
     config.tls_for_raft_only = server_certificate_is_for_raft_only(&config);
     if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);

@@ -1,5 +1,5 @@
-/* server_recover.c — `brood server recover`: when most servers of a cluster are lost for
- * good. Works on the files of a server that does not run. */
+/* server recover: for the permanent loss of a majority of servers. Works on the files of a stopped
+ * server. */
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
@@ -72,12 +72,11 @@ static int recover(const struct raft_files *found)
                             "the server's files are damaged; recover from another server's data "
                             "directory or, if there is none, from a backup");
     }
-    /* The log last: until that is done the server does not start. */
+    /* Change the log last: the server does not start until that is done. */
     bool moved = options.raft != NULL || options.http != NULL;
     if (moved && !identity_file_readdress(options.data_dir, options.raft, options.http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
-    /* The state may not know this server yet: it is a restored one, whose restore was interrupted.
-     */
+    /* The state may not include this server yet, if its restore was interrupted. */
     g_autofree char *http = identity_file_http(options.data_dir);
     if (!raft_node_recover(options.data_dir, options.raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);

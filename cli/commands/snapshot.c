@@ -1,5 +1,5 @@
-/* snapshot save, inspect, restore: the cluster's state in a file, and a cluster of one from such a
- * file. */
+/* snapshot save, inspect, restore: save the cluster's state to a file, and create a single-server
+ * cluster from such a file. */
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -114,12 +114,12 @@ static bool check_and_keep(struct saving *saving)
     return kept;
 }
 
-static char *unfinished; /* what a signal that ends the command removes */
+static char *unfinished; /* the partial file, which on_end_signal() removes */
 
 static void on_end_signal(int signal)
 {
     unlink(unfinished);
-    raise(signal); /* which ends it now: SA_RESETHAND */
+    raise(signal); /* terminates the process, because of SA_RESETHAND */
 }
 
 static void remove_at_end_signal(const struct new_file *file)
@@ -196,7 +196,7 @@ static const struct cli_option restore_options[] = {
     {0},
 };
 
-/* Nothing of what somebody else has there is ever touched. A new disk has lost+found. */
+/* Existing files are never touched. lost+found is ignored, because a new file system has it. */
 static bool is_empty(const char *path, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(path, 0, error);
@@ -212,7 +212,7 @@ static bool is_empty(const char *path, GError **error)
     return true;
 }
 
-/* The server's own document first: without its log it is none that could be started. */
+/* Writes the identity file first: without a log, the server cannot be started yet. */
 static bool make_server(const struct snapshot_file_contents *contents, GError **error)
 {
     struct server_identity_options identity = {.data_dir = options.data_dir,
@@ -255,7 +255,7 @@ static void print_valid_tokens(const struct state *state)
          "then run 'brood token confirm'.");
 }
 
-/* The state is read once before anything is written: it may be of a later version than this. */
+/* Decodes the state before writing anything, because it may come from a newer release. */
 static bool restore(GMappedFile *file, GError **error)
 {
     struct snapshot_file_contents contents;

@@ -1,4 +1,4 @@
-/* status: is all well? One screen for people, and an exit code for monitoring. */
+/* status: the cluster's health, as a summary for people and an exit code for monitoring. */
 #include "cli/status.h"
 #include "cli/command.h"
 #include "cli/output/show.h"

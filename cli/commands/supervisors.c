@@ -14,7 +14,7 @@ static void cell_limit(struct table *table, const cJSON *supervisor)
                      json_number(supervisor, "max_seconds"), json_string(supervisor, "on_limit"));
 }
 
-/* Why it has stopped everything, or what it is about to do. */
+/* Why the supervisor stopped all its children, or its next planned step. */
 static void cell_reason(struct table *table, const cJSON *supervisor)
 {
     const cJSON *plan = json_member(supervisor, "plan");

@@ -1,4 +1,4 @@
-/* token …, nodes revoke, server recover-token: who may do what. */
+/* token, nodes revoke, server recover-token: manage tokens and their rights. */
 #include "base/message.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
@@ -109,7 +109,7 @@ static char *make_secret(void)
     return NULL;
 }
 
-/* Standard output has the secret alone, for $(…). */
+/* Prints only the secret on standard output, for use in $(…). */
 static void print_made(cJSON *token, const char *secret)
 {
     if (global_options.output == OUTPUT_JSON) {
@@ -382,7 +382,7 @@ static int run_token_revoke(const struct invocation *call)
         return command_fail(EXIT_CONFLICT, "%u tokens are named '%s'; specify the token by id",
                             count, call->arguments[0]);
     g_autofree char *path = api_path("/v1/tokens/", id, "");
-    /* 404: a try whose response was lost has revoked it. */
+    /* 404: an earlier attempt revoked the token, but its response was lost. */
     bool gone =
         api_send(call->api, &(struct api_request){.method = "DELETE", .path = path}, &response) ||
         response.status == 404;
