@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#define TERM_HEADER "X-Brood-Term" /* in which the receiver was known to lead */
+#define TERM_HEADER "X-Brood-Term" /* the term in which the receiver was the leader */
 #define LEADER_MS 1500             /* an election is over by then, unless there is no quorum */
 #define LEADER_POLL_MS 20 /* at most; more often at first, since most elections are short */
 #define FORWARD_MS 15000  /* besides what the request itself may wait for */
@@ -185,7 +185,7 @@ static GPtrArray *headers_for_leader(struct request *request)
         const char *value = request_header(request, request_headers[i]);
         if (value == NULL) continue;
         if (as_server && strcmp(request_headers[i], "Authorization") == 0) continue;
-        /* The leader believes this connection's headers, so a client must not add a line. */
+        /* The leader trusts this connection's headers, so a client must not add a line. */
         g_ptr_array_add(
             headers, g_strdelimit(g_strconcat(request_headers[i], ": ", value, NULL), "\r\n", ' '));
     }

@@ -27,7 +27,7 @@ struct http_options {
     const char *const *trusted_proxies;    /* for proxy_find_client */
     const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */
     /* What GET /v1/cluster/self returns: JSON text for g_free, called in an HTTP thread. NULL: the
-     * route is not there. */
+     * route returns 503. */
     char *(*self_json)(void *data);
     void *self_data;
     /* Starts a leadership transfer. Called in an HTTP thread, so it must only signal the loop.
@@ -46,10 +46,10 @@ struct http_server *http_server_open(const struct http_options *options, struct 
                                      GError **error);
 /* The port that is listened on. */
 unsigned http_server_port(const struct http_server *server);
-/* Ends every request (503 for those that wait) and joins the threads. Operations that are under way
- * are left alone: their outcome goes nowhere. Not from an HTTP thread. Accepts NULL. */
+/* Ends every request (503 for those that wait) and joins the threads. Operations in progress
+ * continue, and their results are discarded. Not from an HTTP thread. Accepts NULL. */
 void http_server_close(struct http_server *server);
-/* After http_server_close, once no operation is under way and the loop calls no more subscribers.
+/* After http_server_close, once no operation is in progress and the loop calls no more subscribers.
  * Accepts NULL. */
 void http_server_free(struct http_server *server);
 

@@ -81,7 +81,7 @@ static struct waiter_groups groups_of(struct http_thread *thread, const struct e
 struct changes {
     GPtrArray *events;
     uint64_t revision, cluster_index, tokens_index;
-    bool missed; /* some events have gone from the ring unseen */
+    bool missed; /* some events left the ring before they were read */
 };
 
 /* Reads the next events from the ring; false when there are none. */
@@ -306,7 +306,7 @@ static void close_thread(struct http_thread *thread)
 {
     thread->closing = true;
     g_mutex_lock(&thread->mutex);
-    thread->closed = true; /* operations that come back from now on find nobody */
+    thread->closed = true; /* operations that finish from now on are discarded */
     g_mutex_unlock(&thread->mutex);
     for (struct request *request = thread->requests, *next = NULL; request != NULL;
          request = next) {

@@ -22,7 +22,7 @@ struct pending_operation {
     struct http_thread *thread;
     struct request *request; /* NULL: nobody waits for it any more */
     void (*finished)(struct request *request, struct operation *operation);
-    uint64_t linger_until_ms;       /* of the loop; 0: it is not expected back so soon */
+    uint64_t linger_until_ms;       /* of the loop; 0: the request does not linger */
     struct pending_operation *next; /* in the queue of those that are done */
 };
 
@@ -55,7 +55,7 @@ struct http_thread {
     char request_prefix[32];
     size_t request_prefix_size;
 
-    unsigned deliveries;    /* messages to children that are under way */
+    unsigned deliveries;    /* messages to children that are in progress */
     unsigned usage_surveys; /* requests for resource usage that wait for agents */
     unsigned event_streams;
     struct response_budget assignment_budget;
@@ -63,7 +63,7 @@ struct http_thread {
     struct metrics metrics;
 
     GMutex mutex;
-    struct pending_operation *done_first, *done_last; /* guarded, as the next three */
+    struct pending_operation *done_first, *done_last; /* guarded by mutex, like the next three */
     bool state_changed, close_requested, closed;
 };
 

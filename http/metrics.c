@@ -141,7 +141,8 @@ static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
                  tolerance->nodes_at_risk);
 }
 
-/* What each server has. A follower leaves out the alarms that its state may no longer justify. */
+/* The metrics that every server reports. A follower leaves out the alarms that its state may no
+ * longer justify. */
 static void append_alarms(GString *out, struct request *request)
 {
     struct http_thread *thread = request->thread;
@@ -535,7 +536,7 @@ struct child_metrics {
     size_t written;
 };
 
-/* A job, and a child that was stopped or has done its work, is neither up nor down. */
+/* Jobs, stopped children and completed children are neither up nor down. */
 static bool is_wanted(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->removing &&

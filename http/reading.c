@@ -236,7 +236,7 @@ static void wait_for_revision(struct request *request)
     check_revision(request);
 }
 
-/* ------------------------------------------------------------------ whose state */
+/* ------------------------------------------------------------------ which server responds */
 
 static void barrier_passed(struct request *request, struct operation *operation)
 {
@@ -251,7 +251,7 @@ static void follower_barrier_passed(struct request *request, struct operation *o
     else if (!forward_unless_leader(request)) request_barrier(request, barrier_passed);
 }
 
-/* What may wait for a change goes to the leader: this server could be cut off meanwhile. */
+/* A request that may block is forwarded to the leader: this server could be cut off meanwhile. */
 static bool follower_may_respond(struct request *request)
 {
     const struct server_status *status = http_thread_status(request->thread);

@@ -43,7 +43,7 @@ struct cached {
 static uint64_t node_stamp(const struct node_record *node)
 {
     if (node == NULL) return 0;
-    const char *address = node->registration->address; /* an agent need not say one */
+    const char *address = node->registration->address; /* an agent need not report one */
     return ((uint64_t)g_str_hash(address != NULL ? address : "") << 2 |
             (uint64_t)node->registration->containment << 1) |
            1;
@@ -295,7 +295,7 @@ char *render_external_name(const struct name_record *record, size_t *size)
     message.has_ttl_ms = message.has_external = true;
     message.ttl_ms = record->spec->ttl_ms;
     message.external = true;
-    /* Whoever registered it says so, by refreshing it. */
+    /* An external name counts as ready for as long as it is refreshed. */
     message.has_state = message.has_ready = true;
     message.state = BROOD__CHILD_STATE__RUNNING;
     message.ready = true;

@@ -114,7 +114,7 @@ static bool check_body_headers(struct request *request, struct fault *fault)
     return true;
 }
 
-/* Finds the route; every fault that the headers show comes from here. */
+/* Finds the route; also reports every fault that can be detected from the headers. */
 static bool find_route(struct request *request, const char *method, struct fault *fault,
                        char allow[64])
 {
@@ -230,7 +230,7 @@ void request_dispatch(struct request *request)
 {
     const struct route *route = request->route;
     request->begun = true;
-    request->caller.audited = false; /* it may have been forwarded in vain */
+    request->caller.audited = false; /* an earlier attempt to forward it may have failed */
     if (request->method != HTTP_GET && !gate_check_again(request)) return; /* a body takes time */
     if (request->thread->closing) {
         response_problem(request, FAULT_UNAVAILABLE, "", "the server is stopping");
@@ -257,7 +257,7 @@ static enum MHD_Result queue(struct request *request)
     return queued;
 }
 
-/* Nothing of the body has come yet: may the rest of it be left unread? */
+/* Before the body has arrived: can the refusal be sent without reading the body? */
 static bool refuse_at_once(const struct request *request)
 {
     const char *length = request_header(request, "Content-Length");
@@ -650,7 +650,8 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     command = &own;
     command->caller = &caller;
     if (!may_write(request, command)) return;
-    /* Each token has its own keys: it can neither take another's, nor be given its response. */
+    /* Each token has its own keys: it cannot use another token's key, or receive that token's
+     * response. */
     g_autofree char *key = caller.token != NULL && request->idempotency_key != NULL
                                ? g_strconcat(caller.token, "/", request->idempotency_key, NULL)
                                : g_strdup(request->idempotency_key);

@@ -72,7 +72,7 @@ struct request {
     bool refused;   /* the response is a refusal that waits for the rest of the body */
     bool begun;     /* the body is complete, the handler has been called */
     bool suspended; /* it waits for request_resume */
-    bool lingers;   /* but libmicrohttpd does not know, and keeps calling */
+    bool lingers;   /* suspended, but libmicrohttpd is not told and keeps calling */
     bool waited;
     bool endless;      /* `call` may never end by itself */
     bool disconnected; /* a stream ends when its content reader is called next */
@@ -172,7 +172,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
                        .kind_case = BROOD__COMMAND__KIND_##KIND,                                   \
                        member})
 
-/* Gives the response (response.h makes it): takes ownership of `response`. */
+/* Sends a response that response.h has built. Takes ownership of `response`. */
 void request_respond(struct request *request, unsigned status, struct MHD_Response *response);
 /* Parks the connection. A stream's content reader calls it when it has nothing to send, and then
  * returns 0. */

@@ -33,7 +33,7 @@ enum route_right {
     RIGHT_BACKUP = BROOD__RULE__RIGHT__BACKUP,
     RIGHT_PUBLIC,    /* nothing: it shows nothing of the cluster's state */
     RIGHT_KNOWN,     /* any valid credentials */
-    RIGHT_AGENT,     /* to be the node in the path; not even an admin is */
+    RIGHT_AGENT,     /* the node in the path itself; an admin does not qualify */
     RIGHT_JOIN,      /* a join token of the node in the path */
     RIGHT_SERVER,    /* to be a server of this cluster, or one that joins it */
     RIGHT_BOOTSTRAP, /* to be on a server's machine, or to have a client certificate */
@@ -42,10 +42,10 @@ enum route_right {
 /* What a token needs its right for. This much is checked before the body is read. A write is
  * checked again, with all that it touches, when its command is applied. */
 enum route_scope {
-    SCOPE_NONE = 1,   /* the right is not a token's */
+    SCOPE_NONE = 1,   /* the right is not one that a token has */
     SCOPE_ALL,        /* the whole cluster */
     SCOPE_ANY,        /* anything: the response belongs to no scope */
-    SCOPE_EACH,       /* each thing that is listed or written; here, anything will do */
+    SCOPE_EACH,       /* each object that is listed or written; any scope passes here */
     SCOPE_CHILD,      /* the service, child or registered name in the path */
     SCOPE_SUPERVISOR, /* the supervisor in the path */
     SCOPE_GROUP,      /* the group in the path, or all of its members */
@@ -64,7 +64,7 @@ struct route {
     bool servers_too;     /* a server may call it without the right */
     bool readers_may_try; /* with ?dry_run, `read` is enough: see access_dry_run */
     enum route_where where;
-    bool leader_knows_more; /* than the replicated state: ?consistent is forwarded too */
+    bool leader_knows_more; /* needs the leader's own data, so ?consistent is forwarded too */
     /* Responds now or later. For a read, the state is as recent as the request requires. */
     void (*handle)(struct request *request);
     /* Describes what a blocking query waits for; false after responding with a problem. NULL: the

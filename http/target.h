@@ -51,7 +51,7 @@ bool target_matches(const struct target *target, const char *pattern,
 
 /* An opaque cursor of a list ↔ the last name that was shown. Base64url without padding. */
 char *cursor_encode(const char *name);
-/* NULL: no cursor of ours. The caller frees it with g_free. */
+/* NULL if the cursor is invalid. The caller frees it with g_free. */
 char *cursor_decode(const char *cursor);
 
 #endif

@@ -1,4 +1,4 @@
-/* agents.c — the agents' own routes: register, renew, what to run, and how it goes. */
+/* agents.c — the routes for agents: registration, lease renewal, assignments and status reports. */
 #include "base/address.h"
 #include "base/message.h"
 #include "controlplane/decide/agent_responses.h"
@@ -55,7 +55,7 @@ static void register_done(struct request *request, struct apply_result *result)
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
-/* Was the agent that holds the name heard after the machine of this one was started? */
+/* Has the leader heard from the name's current holder since the registering machine booted? */
 static bool heard_since_boot(struct request *request, int64_t uptime_ms)
 {
     const struct node_record *node =
@@ -151,7 +151,7 @@ bool agents_assignments_interest(struct request *request, struct waiter_interest
     return true;
 }
 
-/* Whether a secret is still sealed, and another server leads that has its key. */
+/* Whether a secret is still sealed, and the leader is another server that has its key. */
 static bool leader_opens_more(struct request *request, const Brood__Assignments *response)
 {
     const struct server_status *status = http_thread_status(request->thread);
@@ -178,7 +178,7 @@ static void respond_with_secrets(struct request *request, Brood__Assignments *re
     for (size_t i = 0; i < response->n_assignments; i++)
         secret_keys_open(keys, response->assignments[i]->spec);
     if (leader_opens_more(request, response)) {
-        request_clear_data(request); /* that of hold_assignments */
+        request_clear_data(request); /* set by hold_assignments */
         if (forward_unless_leader(request)) return;
     }
     char *text = json_encode_for_agent(&response->base, &size);
@@ -223,7 +223,7 @@ static bool has_only_new_children(struct request *request)
     return only_new;
 }
 
-/* Until the time in request->data, or until something has come that may not be held back. */
+/* Delays the response until the time in request->data, or until an urgent assignment arrives. */
 static void hold_assignments(struct request *request, enum wake_reason reason)
 {
     const uint64_t *until_ms = request->data;
@@ -234,8 +234,8 @@ static void hold_assignments(struct request *request, enum wake_reason reason)
     else reading_pause(request, MIN(left_ms / 2, HELD_POLL_MS), hold_assignments);
 }
 
-/* For how long the response may gather more changes: at most a fifth of the poll's wait. The agent
- * gives up after three tenths more than that wait. */
+/* How long the response may be delayed to collect more changes: at most 20% of the poll's wait. The
+ * agent times out at 130% of that wait. */
 static uint64_t hold_ms_of(struct request *request)
 {
     if (request->index == 0 || !has_only_new_children(request)) return 0;

@@ -16,15 +16,15 @@
 #include <time.h>
 
 #define PEERS_MAX 16
-#define CONTACT_MAX_MS 5000 /* a follower that has not heard its leader for longer says so */
-#define WAITED_MIN_MS 3000  /* of an agent, for one thing */
+#define CONTACT_MAX_MS 5000 /* a longer silence of the leader raises an alarm */
+#define WAITED_MIN_MS 3000  /* an agent that is blocked for longer raises an alarm */
 
 struct alarms {
     struct http_thread *thread;
     alarm_function *each;
     void *data;
     bool are_warnings;
-    uint64_t server;  /* that the alarms are about; 0: none */
+    uint64_t server;  /* the server that the alarms concern; 0: none */
     const char *node; /* likewise, or NULL */
 };
 
@@ -452,7 +452,8 @@ static bool advertises_loopback(const Brood__AgentRegistration *registration)
            (registration->address != NULL && address_host_is_loopback(registration->address));
 }
 
-/* A warning and no alarm, because all works if the node is on the same machine as the servers. */
+/* A warning rather than an alarm, because everything works if the node is on the same machine as
+ * the servers. */
 static void of_loopback_nodes(const struct alarms *warnings, const struct state *state)
 {
     g_auto(GStrv) servers = state_server_addresses(state);

@@ -15,7 +15,7 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
  * themselves. Their codes are not literals. Needs no lock. */
 void alarms_each_of_followers(struct http_thread *thread, alarm_function *each, void *data);
 /* The same as alarms_each for warnings: nothing has failed, but the cluster is less protected than
- * an operator may expect. `tolerance` is that of cluster_leases_tolerance. Tokens are named only if
+ * an operator may expect. `tolerance` comes from cluster_leases_tolerance. Tokens are named only if
  * `viewer` may list them (NULL: all are). */
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Token *viewer, const Brood__Tolerance *tolerance,

@@ -1,4 +1,4 @@
-/* blobs.c — the records of blobs. Their bytes travel through http/blobs/. */
+/* blobs.c — the records of blobs. Their content is transferred by http/api/blobs/. */
 #include "raft_fsm/blobs.h"
 #include "base/message.h"
 #include "blobs/blob_store.h"

@@ -13,9 +13,10 @@
 #include <string.h>
 
 #define TIMEOUT_DEFAULT_MS 30000
-/* A child without a node is usually about to be placed. After this long, it cannot be. */
+/* A child without a node is usually about to be placed. After this long, it counts as unplaceable.
+ */
 #define PLACING_MS 1000
-/* A process that ends sooner did not start well: a wrong setting, a missing file. */
+/* A process that exits sooner has failed to start, for example because of a wrong setting. */
 #define STABLE_DEFAULT_MS 1000
 
 enum child_wait_until {
@@ -31,13 +32,13 @@ struct waiting {
     bool auto_timeout;  /* no timeout was given: the child's own time to stop and to get ready is
                            added */
     uint64_t stable_ms; /* how long a child without a readiness check must have run */
-    bool awaits_move;   /* a child that runs has not got there while its move waits */
+    bool awaits_move;   /* keep waiting while the child's move is pending */
 
     const char *name;
-    uint64_t create_index;  /* of the child waited for: another one may take its name */
+    uint64_t create_index;  /* identifies the child, since its name can be reused */
     uint64_t generation;    /* of its spec as this request wrote it; 0: it wrote nothing */
-    uint64_t run;           /* that this request has begun, or found in progress; 0: none */
-    uint64_t over_epoch;    /* in which it had ended before this request; 0: it had not */
+    uint64_t run;           /* the run that this request started or found in progress; 0: none */
+    uint64_t over_epoch;    /* the epoch that had ended before this request; 0: none */
     uint64_t fencing_token; /* of the process that was seen running last … */
     uint64_t running_ms;    /* … and since when */
     bool checked;
@@ -108,7 +109,7 @@ static enum verdict judge(const struct waiting *waiting, const struct child_reco
     switch (until) {
     case CHILD_WAIT_RUNNING:
         if (child->prefetch != NULL &&
-            waiting->generation != 0) /* what runs is not what it wrote */
+            waiting->generation != 0) /* an older spec is still running */
             return child->prefetch->error != NULL ? VERDICT_NEVER : VERDICT_NOT_YET;
         if (child->rare->move_waits && waiting->awaits_move) return VERDICT_NOT_YET;
         if (child->state == BROOD__CHILD_STATE__RUNNING && !child->want_down &&

@@ -94,7 +94,7 @@ static bool scan_child(const struct child_record *child, void *data)
     }
     scan->last = child->name;
     if (filter->prefix != NULL && !g_str_has_prefix(child->name, filter->prefix)) {
-        /* Names come in order, so past the prefix there is nothing more. */
+        /* Names come in order, so no later name can have the prefix. */
         return strncmp(child->name, filter->prefix, strlen(filter->prefix)) < 0;
     }
     if ((filter->state >= 0 && (int)child->state != filter->state) ||
@@ -147,7 +147,7 @@ bool children_interest(struct request *request, struct waiter_interest *interest
     return children_parse_state(request, &interest->state);
 }
 
-/* An empty list for a misspelt supervisor would pass every "all of them run". */
+/* An empty list for a misspelt supervisor would pass any check that all children are running. */
 bool children_check_supervisor(struct request *request)
 {
     const char *supervisor = request_parameter(request, "supervisor");
@@ -184,7 +184,7 @@ void children_list(struct request *request)
         room = add_views(&list, found);
         g_array_unref(found);
     }
-    request->shown_index = index; /* what came later may be missing from the first part */
+    request->shown_index = index; /* later changes may be missing from the first batch */
     list_respond(&list);
 }
 
@@ -197,7 +197,7 @@ static void respond_written(struct request *request, unsigned status,
 {
     if (child_wait_is_requested(request)) {
         child_wait_start(request, result->child, status, respond_current);
-    } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
+    } else if (result->child == NULL) { /* a repeated request, whose child was removed since */
         response_problem(request, FAULT_NOT_FOUND, "", "child '%s' no longer exists",
                          request->arguments[0]);
     } else {
@@ -297,7 +297,7 @@ static void create_done(struct request *request, struct apply_result *result)
 {
     if (request->dry_run) {
         put_done(request, result);
-    } else if (result->child == NULL) { /* a repeated request, whose child has gone since */
+    } else if (result->child == NULL) { /* a repeated request, whose child was removed since */
         response_problem(request, FAULT_NOT_FOUND, "",
                          "child '%s' was started, but no longer exists", request->arguments[0]);
     } else {

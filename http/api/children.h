@@ -1,4 +1,4 @@
-/* children.h — what the files about children share. HTTP thread only. */
+/* children.h — functions shared by the handlers for children. HTTP thread only. */
 #ifndef BROOD_HTTP_API_CHILDREN_H
 #define BROOD_HTTP_API_CHILDREN_H
 

@@ -116,7 +116,7 @@ void cluster_patch(struct request *request)
         request_decode(request, &brood__cluster_patch__descriptor);
 
     if (patch == NULL) return;
-    if (patch->format > STATE_FORMAT) { /* whatever the servers are said to run */
+    if (patch->format > STATE_FORMAT) { /* regardless of the reported releases */
         response_problem(request, FAULT_CONFLICT, "/format",
                          "the leader supports only formats up to %d", STATE_FORMAT);
         return;
@@ -241,7 +241,7 @@ static bool read_server_id(struct request *request)
                             request->arguments[0]);
 }
 
-/* It goes into the log, and is shown on terminals. */
+/* A version is stored in the log and printed on terminals, so its characters are restricted. */
 static bool is_version(const char *text)
 {
     static const char allowed[] = G_CSET_A_2_Z G_CSET_a_2_z G_CSET_DIGITS ".+~-";

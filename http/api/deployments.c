@@ -72,7 +72,7 @@ struct showing {
     Brood__ApplyResponse *applied; /* or NULL */
     Brood__Deployment *message;
     size_t next_tail;  /* an index into its failing children */
-    uint64_t until_ms; /* of the wait, and then of the reading of output */
+    uint64_t until_ms; /* the deadline for the wait, and then for reading output */
 };
 
 static void showing_free(void *data)

@@ -4,7 +4,7 @@
 
 #include "http/request.h"
 
-/* `applied` is that of deployment_show. Both are borrowed. It must respond. */
+/* `applied` is the argument of deployment_show. Both are borrowed. It must respond. */
 typedef void (*deployment_shown)(struct request *request, const Brood__Deployment *deployment,
                                  const Brood__ApplyResponse *applied);
 /* Waits for up to `wait_ms` until the deployment is not running, reads the last output of its

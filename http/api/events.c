@@ -1,8 +1,8 @@
-/* events.c — what happened, as a stream that can be resumed: server-sent events, or one JSON
- * document a line.
+/* events.c — the event history as a resumable stream: server-sent events, or one JSON document per
+ * line.
  *
- * A reader is pulled along at its own pace: it is bounded by the ring, and dropped when it falls
- * out of it. */
+ * Each client reads from the event ring at its own pace, and is disconnected if its next event has
+ * left the ring. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
@@ -35,8 +35,8 @@ struct stream {
 
 /* ------------------------------------------------------------------ filling */
 
-/* Appends references to the next events that are requested, whole commands at a time. False: some
- * have gone from the ring unseen. */
+/* Appends references to the next events that are requested, whole commands at a time. Returns false
+ * if some left the ring before they were read. */
 static bool collect_events(struct request *request, struct stream *stream, GPtrArray *events)
 {
     struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
@@ -184,7 +184,7 @@ static bool parse(struct request *request, struct stream *stream, uint64_t *afte
         !parse_topics(request_parameter(request, "topic"), &stream->topics, fault)) {
         return false;
     }
-    if (last != NULL && *last != '\0') { /* a browser that connects again */
+    if (last != NULL && *last != '\0') { /* a browser that reconnects */
         if (!g_ascii_string_to_unsigned(last, 10, 0, UINT64_MAX, after, NULL))
             return fault_set(fault, FAULT_INVALID, "", "Last-Event-ID must be an event's index");
         *has_after = true;

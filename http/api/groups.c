@@ -12,7 +12,7 @@
 
 /* ------------------------------------------------------------------ the list */
 
-/* A group comes, goes and changes with its members. */
+/* A group is created, changed and removed only through its members. */
 bool groups_interest(struct request *request, struct waiter_interest *interest)
 {
     (void)request;
@@ -81,7 +81,7 @@ struct scan {
     const Brood__Token *token;
     GArray *found; /* struct child_view */
     int wanted;    /* Brood__ChildState, -1: any */
-    size_t room;   /* with one more, which tells that there are more */
+    size_t room;   /* one more than the page holds, to detect a next page */
 };
 
 static bool scan_member(const struct child_record *child, void *data)
@@ -163,7 +163,7 @@ void groups_get(struct request *request)
     else response_problem(request, FAULT_NOT_FOUND, "", "group '%s' has no members", group);
 }
 
-/* What a name leads to. At most one field is set. */
+/* What a name resolves to. At most one field is set. */
 struct resolution {
     const struct child_record *child;
     const struct name_record *registered;
@@ -185,7 +185,7 @@ static struct resolution resolve(const struct state *state, const char *name)
     return (struct resolution){.child = child, .registered = state_name(state, name)};
 }
 
-/* Either interest includes every event by which the other would come to apply. */
+/* Each of the two interests also matches every event that makes the other one the right choice. */
 bool name_members_interest(struct request *request, struct waiter_interest *interest)
 {
     const char *name = request->arguments[0];

@@ -1,4 +1,5 @@
-/* handlers.h — what the table of routes points at: one file for each resource. HTTP thread only. */
+/* handlers.h — the handlers in the route table, with one file for each resource. HTTP thread only.
+ */
 #ifndef BROOD_HTTP_API_HANDLERS_H
 #define BROOD_HTTP_API_HANDLERS_H
 
@@ -49,7 +50,7 @@ route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_t
 route_interest cluster_interest;
 /* secrets.c */
 route_handler secrets_reseal;
-/* blobs.c, and http/blobs/ */
+/* blobs.c, and http/api/blobs/ */
 route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blobs_copy,
     agents_blob;
 route_interest blobs_interest;

@@ -1,4 +1,4 @@
-/* health.c — is the process alive, and may it be sent requests? */
+/* health.c — the liveness and readiness checks. */
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
@@ -42,7 +42,7 @@ void health_ready(struct request *request)
     GString *out = g_string_new(NULL);
     bool ready = append_check(out, "disk", !status->failed, status->failure);
     if (status->disk.level != DISK_ENOUGH) {
-        char why[200]; /* reads and leases go on: it stays ready */
+        char why[200]; /* reads and leases still work, so the server stays ready */
         server_status_describe_disk(&status->disk, why, sizeof why);
         g_string_append_printf(out, "[!] room: %s\n", why);
     }

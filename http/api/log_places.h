@@ -1,5 +1,5 @@
 /* log_places.h — where a child's output is: on the nodes that ran its epochs. Pure; for callers
- * that hold the state's read lock. What they get is borrowed from the state. */
+ * that hold the state's read lock. Results are borrowed from the state. */
 #ifndef BROOD_HTTP_API_LOG_PLACES_H
 #define BROOD_HTTP_API_LOG_PLACES_H
 
@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /* The node that ran an epoch of the child (0: its newest), as far as the child's record and the
- * events tell; else the one where it ran last. NULL: it has run nowhere. */
+ * events show; otherwise the node where it last ran. NULL if it has never run. */
 const char *log_place_of(const struct state *state, const struct child_record *child,
                          uint64_t epoch);
 
@@ -22,7 +22,7 @@ struct log_place {
     const char *node;
 };
 /* What came after `epoch` of the child `name` that was created at the index `created`. Short-lived
- * epochs are not passed over, as long as the events reach back to them. */
+ * epochs are not skipped, as long as the events reach back to them. */
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next);
 

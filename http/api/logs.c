@@ -1,6 +1,6 @@
 /* logs.c — a child's output, proxied from its node's agent at the reader's pace.
  *
- * ?follow goes with the child from node to node. An agent ends its response when an epoch is over
+ * ?follow follows the child from node to node. An agent ends its response when an epoch has ended
  * and all of its output is sent; the server then reads from the next epoch's node, from the first
  * line on. */
 #include "http/api/logs.h"
@@ -28,24 +28,24 @@ struct log_stream {
     GString *out;     /* to send */
     size_t sent;      /* of `out` */
     GString *line;    /* the beginning of a line whose end has not come; SSE only */
-    GString *problem; /* the body of a response that is no success */
+    GString *problem; /* the body of an error response */
 
     char *node, *path;        /* of the request to the agent */
     uint64_t requested_epoch; /* 0: none was requested */
-    bool may_be_empty;        /* its response begins before anything has come */
+    bool may_be_empty;        /* the response begins before any output has arrived */
     bool follows;
     bool follows_epochs; /* follows from epoch to epoch */
     bool until_end;      /* … until the child has completed or failed */
     bool timestamps, positions, incarnations;
     const char *keep_alive;  /* what the client ignores between two lines; NULL: nothing */
     uint64_t keep_alive_ms;  /* when it is sent next */
-    uint64_t created, epoch; /* which child, and what has been requested of it */
-    bool received;           /* something has come from this agent */
+    uint64_t created, epoch; /* the child's create_index, and the requested epoch */
+    bool received;           /* output has arrived from this agent */
     bool in_line;            /* … that ended within a line */
     bool lost;               /* its connection broke: it comes back, or the child runs elsewhere */
     uint64_t retry_ms;       /* … and is requested again at this time */
-    bool moved;              /* the child has moved on: what comes now is the rest */
-    uint64_t heard_ms;       /* … and came last at this time */
+    bool moved;              /* the child has moved on: only the remaining output is read */
+    uint64_t heard_ms;       /* when output last arrived */
 };
 
 /* ------------------------------------------------------------------ towards the client */
@@ -246,8 +246,8 @@ static bool has_ended(const struct child_record *child)
            child->state == BROOD__CHILD_STATE__FAILED;
 }
 
-/* What comes after the epoch that was requested last. Nodes that are no longer known are passed
- * over. */
+/* What comes after the epoch that was requested last. Nodes that are no longer known are skipped.
+ */
 static enum log_next find_next_epoch(struct request *request, struct log_stream *log)
 {
     const char *name = request->arguments[0];

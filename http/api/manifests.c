@@ -50,7 +50,7 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     return response;
 }
 
-/* A wait whose time is up is no 504, which `curl --retry` would repeat. */
+/* A wait that times out returns 409 rather than 504, which `curl --retry` would repeat. */
 static void wait_done(struct request *request, const Brood__Deployment *deployment,
                       const Brood__ApplyResponse *applied)
 {

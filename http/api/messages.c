@@ -18,7 +18,7 @@
 #define CONNECT_MS 2000
 #define GRACE_MS 250        /* for an agent to report its children's timeouts */
 #define ENVELOPE_DEPTH 4    /* the nesting around a body in an agent's response */
-#define DELIVERIES_MAX 1024 /* under way in one thread; each holds a message and its replies */
+#define DELIVERIES_MAX 1024 /* in progress in one thread; each holds a message and its replies */
 #define RESPONSE_BYTES ((size_t)LIMIT_REPLIES_BYTES + LIMIT_CALL_MEMBERS * (size_t)1024)
 
 struct recipient {
@@ -83,7 +83,7 @@ static void free_delivery(void *data)
     g_free(delivery);
 }
 
-/* Nobody waits for it any more. */
+/* Cancels the requests to the agents, because the client no longer waits. */
 static void cancel(struct request *request)
 {
     struct delivery *delivery = request->data;

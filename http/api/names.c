@@ -1,4 +1,4 @@
-/* names.c — look a name up, check a fencing token, register a name for what brood does not run. */
+/* names.c — look a name up, check a fencing token, register an external name. */
 #include "base/message.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"
@@ -103,7 +103,7 @@ void names_check(struct request *request)
     }
 }
 
-/* ------------------------------------------------------------------ what brood does not run */
+/* ------------------------------------------------------------------ external names */
 
 static void put_done(struct request *request, struct apply_result *result)
 {

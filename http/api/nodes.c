@@ -89,7 +89,7 @@ void nodes_get(struct request *request)
 
 static void change_done(struct request *request, struct apply_result *result)
 {
-    /* After a recovery, a witness can be confirmed dead that the state has no record of. */
+    /* After a recovery, a witness that has no record in the state can be confirmed dead. */
     if (request->method == HTTP_DELETE || result->node == NULL)
         response_empty(request, MHD_HTTP_NO_CONTENT);
     else nodes_get(request);

@@ -1,4 +1,4 @@
-/* runs.c — the runs that a child remembers. */
+/* runs.c — the retained runs of a child. */
 #include "raft_fsm/runs.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"

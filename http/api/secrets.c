@@ -120,7 +120,8 @@ void secrets_reseal(struct request *request)
     reseal.key = ids[0];
     reseal.items = (Brood__ResealSecrets__Item **)items->pdata;
     reseal.n_items = items->len;
-    /* A repetition is harmless, but has other items: it would count as a misuse of the key. */
+    /* A repetition is harmless, but has other items: it would count as a misuse of the idempotency
+     * key. */
     request->idempotency_key = NULL;
     request_write(request, COMMAND(RESEAL_SECRETS, .reseal_secrets = &reseal), reseal_done);
 }

@@ -1,5 +1,5 @@
-/* snapshot.c — the whole state at one moment, as a file to keep: written while it is sent, so that
- * it is never in memory as a whole, and other requests have their turns between its pieces. */
+/* snapshot.c — downloads a snapshot of the whole state. The file is encoded while it is sent, so it
+ * is never in memory as a whole, and other requests are served between its pieces. */
 #include "base/clock.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#define PIECE_BYTES ((size_t)16 * 1024) /* other requests wait while one is made */
+#define PIECE_BYTES ((size_t)16 * 1024) /* other requests wait while a piece is encoded */
 
 struct download {
     struct snapshot_file *file;

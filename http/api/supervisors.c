@@ -110,7 +110,7 @@ void supervisors_put(struct request *request)
     const char *name = request->arguments[0];
 
     if (!request_condition(request, &condition, &put.condition)) return;
-    /* A lost body must not pass for {}, which would reset every setting. */
+    /* A lost body must not be treated as {}, which would reset every setting. */
     if (!request_check_json(request)) return;
     put.spec = request_decode(request, &brood__supervisor_spec__descriptor);
     if (put.spec == NULL) return;

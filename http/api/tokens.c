@@ -1,4 +1,5 @@
-/* tokens.c — tokens: make, list, revoke; the first one; those of nodes; the table of routes. */
+/* tokens.c — creates, lists and revokes tokens, including the first admin token and node tokens;
+ * lists the routes. */
 #include "base/message.h"
 #include "base/random.h"
 #include "http/api/handlers.h"
@@ -101,7 +102,7 @@ void routes_list(struct request *request)
     list_respond(&list);
 }
 
-/* ------------------------------------------------------------------ making */
+/* ------------------------------------------------------------------ creating */
 
 static void created(struct request *request, struct apply_result *result)
 {
@@ -118,14 +119,14 @@ static void created(struct request *request, struct apply_result *result)
     }
 }
 
-/* Who bootstraps has no credentials, and must not be able to fill the log. A repeated request of
- * the one who came first passes. */
+/* A bootstrap request has no credentials, so it must not be able to fill the log. A repetition of
+ * the successful request is allowed. */
 static bool may_bootstrap(struct request *request, const char *hash, struct fault *fault)
 {
     const struct state *state = request_read_lock(request);
     bool may = state_token_by_hash(state, hash) != NULL || state_check_bootstrap(state, fault);
     request_read_unlock(request);
-    /* Or a local user could come between the election and the server's own request. */
+    /* Otherwise a local user could bootstrap between the election and the server's own request. */
     const char *chosen = request->thread->server->options.admin_token_hash;
     if (!may || !token_hash_is_valid(chosen) || strcmp(hash, chosen) == 0) return may;
     return fault_set(fault, FAULT_CONFLICT, "",
@@ -166,7 +167,7 @@ void tokens_create(struct request *request)
     else response_problem(request, FAULT_INVALID, "/kind", "'kind' must be user or join");
 }
 
-/* A token of which the body chooses nothing but the secret. A user's is an admin's. */
+/* Creates a token for which the body may set only the secret. A user token gets the admin right. */
 static void create_fixed(struct request *request, Brood__Token__Kind kind, const char *name,
                          bool bootstrap)
 {
@@ -226,7 +227,7 @@ void tokens_delete(struct request *request)
     token_unref(record);
 }
 
-/* A mistyped name must not pass for a revocation. */
+/* A mistyped name must not look like a successful revocation. */
 void nodes_revoke(struct request *request)
 {
     const char *name = request->arguments[0];

@@ -110,7 +110,7 @@ static void select_nodes(struct survey *survey, const struct state *state)
 
 /* ------------------------------------------------------------------ the response */
 
-/* An agent is believed only about the children that are assigned to its node. */
+/* An agent is trusted only about the children that are assigned to its node. */
 static void add_children(const struct surveyed_node *node, const struct state *state,
                          GPtrArray *children)
 {

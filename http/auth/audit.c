@@ -36,7 +36,7 @@ void audit_close(struct audit *audit)
     g_free(audit);
 }
 
-/* A client's text can neither end its field nor its line. */
+/* Escapes a client's text, so that it cannot end the field or the line. */
 static void append_quoted(GString *line, const char *text, size_t size)
 {
     g_string_append_c(line, '"');

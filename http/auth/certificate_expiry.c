@@ -34,7 +34,7 @@ void agent_certificates_note(struct agent_certificates *certificates, const char
     char *text =
         error != NULL ? g_utf8_make_valid(error, (gssize)strnlen(error, TLS_ERROR_SIZE)) : NULL;
     pthread_mutex_lock(&certificates->mutex);
-    /* Removed nodes pile up; the others are back with their next renewal. */
+    /* Entries of removed nodes accumulate. Live nodes are added again at their next renewal. */
     if (g_hash_table_size(by_node) > 2 * LIMIT_NODES) g_hash_table_remove_all(by_node);
     if (shown->role != TLS_AGENT) g_hash_table_remove(by_node, node);
     else g_hash_table_insert(by_node, g_strdup(node), g_memdup2(shown, sizeof *shown));

@@ -17,7 +17,8 @@ void agent_certificates_note(struct agent_certificates *certificates, const char
                              const struct tls_identity *shown, const char *error);
 /* The last `error` of `node`, for g_free; NULL if there is none. */
 char *agent_certificates_error(struct agent_certificates *certificates, const char *node);
-/* The one that expires first among the nodes of `state`; nobody's if there is none. */
+/* The certificate that expires first among the nodes of `state`; role TLS_NOBODY if there is none.
+ */
 struct tls_identity agent_certificates_first(struct agent_certificates *certificates,
                                              const struct state *state);
 

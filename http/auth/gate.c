@@ -72,7 +72,7 @@ static void read_address(struct request *request)
     request->caller.proxied = proxy_find_client(proxies, list, request->caller.from);
 }
 
-/* As who it counts, unless it has a token. */
+/* Sets the caller's identity from the connection. A token overrides it. */
 static void identify_by_connection(struct request *request)
 {
     struct caller *caller = &request->caller;
@@ -111,7 +111,7 @@ static bool parse_authorization(struct request *request, struct fault *fault)
     if (g_strcmp0(caller->hash, options_of(request)->local_token_hash) != 0 ||
         !connections_is_local(request->connection))
         return true;
-    /* Whoever can read this server's data directory is as good as the server. */
+    /* Whoever can read this server's data directory has the server's rights. */
     caller->by_local_token = true;
     caller->hash[0] = '\0';
     request->certificate.role = TLS_SERVER;
@@ -152,7 +152,7 @@ static bool check_credentials(const struct request *request, const struct state 
     return token_check_time(now->token, clock_wall_ms(), fault);
 }
 
-/* ------------------------------------------------------------------ may they */
+/* ------------------------------------------------------------------ authorization */
 
 bool gate_is_preview(const struct request *request)
 {
@@ -250,7 +250,7 @@ static bool check_route(const struct request *request, const struct state *state
 
 static bool is_allowed(struct request *request, struct fault *fault)
 {
-    /* Nothing of the state bears on a caller without credentials. */
+    /* The decision for a caller without credentials does not depend on the state. */
     if (request->caller.kind == BROOD__TOKEN__KIND__ANONYMOUS ||
         request->route->right == RIGHT_PUBLIC)
         return check_route(request, NULL, fault);
@@ -268,7 +268,7 @@ Brood__Caller gate_caller(struct request *request)
     Brood__Caller message = BROOD__CALLER__INIT;
     if (caller->name[0] == '\0')
         identify_by_connection(request); /* it was refused before the gate */
-    /* On an open server too, what an agent says is its node's. */
+    /* An agent's request is attributed to its node, even if the server requires no tokens. */
     if (caller->admitted && request->route->right == RIGHT_AGENT &&
         name_is_valid(request->arguments[0]))
         name_caller(caller, caller->kind, "node:", request->arguments[0]);
@@ -281,8 +281,8 @@ Brood__Caller gate_caller(struct request *request)
     return message;
 }
 
-/* Whatever changes something or reaches a child, and a copy of the whole state. Not the agents'
- * renewals and reports: what those change is in the events. */
+/* Audited are requests that change something or reach a child, and snapshots. The agents' renewals
+ * and reports are not, because the events record their effects. */
 static bool is_audited(const struct request *request)
 {
     const struct route *route = request->route;
@@ -304,7 +304,7 @@ void gate_audit(struct request *request, const char *outcome, uint64_t index)
 void gate_leave(struct request *request)
 {
     unsigned status = request->status;
-    /* These did nothing and come again: without a leader, from every agent again and again. */
+    /* These requests had no effect and are retried; without a leader, by every agent. */
     bool turned_away =
         status == MHD_HTTP_SERVICE_UNAVAILABLE || status == MHD_HTTP_TEMPORARY_REDIRECT;
     if (request->caller.admitted && request->begun && !turned_away) {
@@ -406,8 +406,8 @@ static void on_leader_response(struct call_response *response, void *data)
     else wait_ms(request, request->caller.confirmed ? POLL_MS : 10 * POLL_MS, resolve_token);
 }
 
-/* Only the leader can say that a token does not exist: this server may be behind. And the one of
- * --admin-token-file may be just about to be stored. */
+/* Only the leader can say that a token does not exist: this server may be behind. Also, the token
+ * from --admin-token-file may be about to be stored. */
 static void learn_token(struct request *request, bool leads, bool bootstrapped)
 {
     bool is_expected = !bootstrapped &&
@@ -475,7 +475,7 @@ void gate_enter(struct request *request)
     struct fault fault;
     identify_by_connection(request);
     if (!check_cluster(request)) return;
-    /* A token left over from another cluster must not stand in the way of these. */
+    /* A token left over from another cluster must not block these routes. */
     bool needs_no_token =
         request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;
     if (needs_no_token || parse_authorization(request, &fault) || !options_of(request)->tokens)

@@ -25,7 +25,7 @@ struct caller {
 
     bool admitted;
     bool confirmed;       /* the leader knows its token */
-    bool audited;         /* its line is written, or is another server's to write */
+    bool audited;         /* its audit line is written, or another server writes it */
     struct fault *denial; /* replaces any response; NULL: none */
 };
 
@@ -47,7 +47,7 @@ void gate_review(struct http_thread *thread);
 
 /* Its strings belong to the request. */
 Brood__Caller gate_caller(struct request *request);
-/* Writes the request's audit line, if it is to have one and has none yet. See audit_action. */
+/* Writes the request's audit line, if it needs one and has none yet. See audit_action. */
 void gate_audit(struct request *request, const char *outcome, uint64_t index);
 /* At the request's end. */
 void gate_leave(struct request *request);

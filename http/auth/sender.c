@@ -43,10 +43,10 @@ bool sender_check(struct request *request, struct fault *fault)
     if (tls != NULL && !tls_connection_identify(tls, &request->certificate, &error))
         return fault_set(fault, FAULT_UNAUTHORIZED, "", "%s", error->message);
     request->from_server = request->certificate.role == TLS_SERVER;
-    /* Where tokens are not enforced, anybody can say anything. */
+    /* Without tokens, any client's forwarding headers are trusted. */
     request->forwarded = (request->from_server || !request->thread->server->options.tokens) &&
                          request_header(request, "X-Brood-Forwarded") != NULL;
-    /* A server lends its own identity to nothing that it forwards. */
+    /* A forwarded request has the original client's identity, never the server's. */
     if (request->from_server && request->forwarded)
         request->certificate =
             tls_identity_parse(request_header(request, SENDER_CERTIFICATE_HEADER));

@@ -270,7 +270,7 @@ void http_driver_close(struct http_driver *driver)
 {
     int listen_fd = MHD_quiesce_daemon(driver->daemon);
     if (listen_fd >= 0) close(listen_fd);
-    driver->running = true; /* for good: a wake-up must not start a handle any more */
+    driver->running = true; /* permanently: a wake-up must not start a handle any more */
     tls_port_stop(driver->tls);
     for (int i = 0; i < RUNS_AT_CLOSE; i++)
         MHD_run(driver->daemon);

@@ -46,7 +46,7 @@ struct tls_connection {
     GList link;          /* in port->parked, while its data is set */
     unsigned handles;
 
-    size_t from, to; /* what GnuTLS has not taken of `ahead` */
+    size_t from, to; /* the part of `ahead` that GnuTLS has not read */
     char ahead[READ_AHEAD_BYTES];
 };
 
@@ -111,7 +111,7 @@ static void refuse_plain_http(struct tls_connection *connection)
     Brood__Problem problem = problem_from_fault(&fault);
     size_t size = 0;
     g_autofree char *body = json_encode_text(&problem.base, &size);
-    /* By X-Brood-Index a client tells this from the error page of a proxy. */
+    /* X-Brood-Index lets a client distinguish this from a proxy's error page. */
     g_autofree char *response =
         g_strdup_printf("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nX-Brood-Index: 0\r\n"
                         "Content-Type: " PROBLEM_CONTENT_TYPE "\r\nContent-Length: %zu\r\n\r\n%s\n",
@@ -139,7 +139,7 @@ static ssize_t receive(struct tls_connection *connection, char *bytes, size_t si
     return connection->phase == PHASE_PLAIN ? park(connection) : got;
 }
 
-/* GnuTLS reads a record's header and its body one after the other: one system call does. */
+/* GnuTLS reads a record's header and body separately. Reading ahead saves a system call. */
 static ssize_t pull(gnutls_transport_ptr_t data, void *bytes, size_t size)
 {
     struct tls_connection *connection = data;

@@ -1,8 +1,8 @@
 /* tls_port.h — TLS for a libmicrohttpd daemon that a uv loop drives. Loop thread only.
  *
- * libmicrohttpd makes each connection's GnuTLS session and runs it. This gives the session the
- * credentials that are in force, lets it be resumed, requests a client certificate, and responds to
- * a client that speaks plain HTTP. */
+ * libmicrohttpd creates each connection's GnuTLS session and runs it. This gives the session the
+ * current credentials, lets it be resumed, requests a client certificate, and responds to a client
+ * that speaks plain HTTP. */
 #ifndef BROOD_HTTP_SERVE_TLS_PORT_H
 #define BROOD_HTTP_SERVE_TLS_PORT_H
 
@@ -19,8 +19,8 @@ struct tls_port *tls_port_new(uv_loop_t *loop, struct tls_watch *watch, void (*w
 /* Presents a new key of its own instead of the watch's certificate. Before the first connection.
  * Returns what tls_issue_anonymous does. */
 char *tls_port_use_own_key(struct tls_port *port, GError **error);
-/* Ends the handshakes under way; the daemon must run once more before it is stopped. Accepts NULL.
- */
+/* Ends the handshakes in progress; the daemon must run once more before it is stopped. Accepts
+ * NULL. */
 void tls_port_stop(struct tls_port *port);
 /* After the daemon has been stopped. Accepts NULL. */
 void tls_port_free(struct tls_port *port);
@@ -33,8 +33,8 @@ const struct MHD_OptionItem *tls_port_options(const struct tls_port *port);
 struct tls_connection *tls_connection_open(struct tls_port *port, struct MHD_Connection *handle);
 void tls_connection_close(struct tls_connection *connection); /* Accepts NULL */
 
-/* Whom the client's certificate names; nobody if it has sent none. Call it for each request: the
- * certificate is verified again once it has expired, or the authorities have changed.
+/* The identity in the client's certificate; TLS_NOBODY if it has sent none. Call it for each
+ * request: the certificate is verified again once it has expired, or the authorities have changed.
  * errors  why the certificate is refused, as a sentence for the client */
 bool tls_connection_identify(struct tls_connection *connection, struct tls_identity *identity,
                              GError **error);

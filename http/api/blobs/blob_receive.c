@@ -1,6 +1,6 @@
 /* blob_receive.c — the body of PUT /v1/blobs/{sum} goes to this server's disk: one buffer fills
- * while the other is written. Then the request goes on to the leader without it (blob_replicate.c).
- */
+ * while the other is written. The request is then forwarded to the leader without its body
+ * (blob_replicate.c). */
 #include "client/summed_file.h"
 #include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
@@ -11,14 +11,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#define BUFFER_BYTES (480u * 1024) /* with the read that passes it, below a power of two */
+#define BUFFER_BYTES (480u * 1024) /* plus one more read, still below a power of two */
 
 struct upload {
     struct transfer transfer;
     uint64_t size, reserved;
     GByteArray *filling;
-    bool ended; /* the whole body has come */
-    /* The step's: */
+    bool ended; /* the whole body has arrived */
+    /* Used by the step, in its thread: */
     GByteArray *writing;
     bool is_last, dry_run;
     char *part;

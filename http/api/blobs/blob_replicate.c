@@ -10,23 +10,23 @@
 #include "raft_fsm/blobs.h"
 
 #define POLL_MS 500
-/* After so many in a row at which Raft does not hear a server, its response is given up. */
+/* A copy is abandoned after this many consecutive polls in which Raft cannot reach its server. */
 #define SILENT_POLLS 10
 
 struct peer {
     struct request *request;
     uint64_t id;
-    struct client_call *call; /* NULL: it has responded, or was given up */
+    struct client_call *call; /* NULL: it has responded, or was abandoned */
     unsigned silent_polls;
 };
 
 struct replication {
     struct transfer transfer;
     struct blob_copy copy;
-    struct peer peers[2 * LIMIT_SERVERS]; /* with those that are being replaced */
+    struct peer peers[2 * LIMIT_SERVERS]; /* including servers that are being replaced */
     size_t peer_count;
     bool has_body; /* so "not found" would wrongly ask the client for the body */
-    bool majority; /* of the servers is enough */
+    bool majority; /* a majority of the servers is enough */
     size_t copies, failures;
     struct fault failure; /* the first */
 };
@@ -137,7 +137,7 @@ static void on_peer_copy(struct call_response *response, void *data)
     count_outcome(peer->request, &fault);
 }
 
-/* A copy may rightly take minutes, so a time limit cannot tell a frozen server. Raft can. */
+/* A copy can take minutes, so a timeout cannot detect a frozen server. Raft's heartbeats can. */
 static void watch_peers(struct request *request, enum wake_reason reason)
 {
     struct replication *replication = request->data;
@@ -211,7 +211,7 @@ void blobs_put(struct request *request)
     const Brood__Blob *known = state_blob(request_read_lock(request), request->arguments[0]);
     if (known != NULL) {
         copy->size = known->size_bytes;
-        replication->majority = true; /* the state tells the others what they lack */
+        replication->majority = true; /* the others find it in the state, and copy it */
     }
     request_read_unlock(request);
     copy->asked_index = request->shown_index;

@@ -15,7 +15,7 @@ struct stream {
     struct transfer transfer;
     int file;
     uint64_t size, start;
-    /* What was not in the page cache or has to wait, and so is read by a step. */
+    /* A piece that a step reads, because it was not in the page cache or is throttled. */
     char *piece;
     uint64_t piece_at;
     ssize_t piece_size; /* 0: there is none; -1: it could not be read */
@@ -141,7 +141,7 @@ static bool names_blob(const struct spec *spec, const char *sum)
     return spec->blobs != NULL && g_strv_contains((const char *const *)spec->blobs, sum);
 }
 
-/* A stolen node's credentials must not give away the programs of other nodes. */
+/* A node's stolen credentials must not expose the programs of other nodes. */
 void agents_blob(struct request *request)
 {
     const char *node = request->arguments[0], *sum = request->arguments[1];

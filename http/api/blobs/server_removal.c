@@ -13,11 +13,11 @@ struct holder {
     uint64_t id;
     struct client_call *call;
     GHashTable *missing; /* sums; NULL: it has not responded */
-    bool lacks_more;     /* than one page */
+    bool lacks_more;     /* more are missing than fit in one page */
 };
 
 struct removal {
-    struct holder holders[2 * LIMIT_SERVERS]; /* with those that are being replaced */
+    struct holder holders[2 * LIMIT_SERVERS]; /* including servers that are being replaced */
     size_t count, responses;
     const struct holder *leaving;
     void (*proceed)(struct request *request);
