@@ -203,7 +203,7 @@ def every_route_admits_those_with_its_right_and_no_other_token(cluster):
                 f"{key} by {caller}: {answer}",
             )
             expect(
-                any(word in answer.json["detail"] for word in ("need", "requires")),
+                any(word in answer.json["detail"] for word in ("lacks", "requires")),
                 f"{key} does not tell {caller} what is needed: {answer}",
             )
         return str(answer.status)
