@@ -35,6 +35,7 @@ struct job {
     /* Results, valid once the job has finished: */
     uint64_t newest_ms;
     GError *error;
+    GError *prune_error; /* the backup was written, but old ones could not be deleted */
 };
 
 struct backups {
@@ -168,7 +169,7 @@ static void job_run(void *data)
                         &job->cancelled, &job->error);
         if (good) job->newest_ms = job->at_ms;
         /* Prune only after the new backup is complete. */
-        if (good) backups_prune(job->folder, job->at_ms, job->options.keep, &job->error);
+        if (good) backups_prune(job->folder, job->at_ms, job->options.keep, &job->prune_error);
     }
     g_clear_pointer(&job->copy, snapshot_file_free);
 }
@@ -203,6 +204,16 @@ static void publish(struct backups *backups, const char *error)
     server_status_set_backups(backups->plane->status, published);
 }
 
+/* Pruning is not retried on its own, because the next scheduled backup prunes again. */
+static void record_prune_result(struct backups *backups, const GError *error)
+{
+    struct backup_status *published = &backups->published;
+    if (error != NULL && published->prune_error[0] == '\0')
+        g_warning("cannot delete old backups: %s", error->message);
+    g_strlcpy(published->prune_error, error != NULL ? error->message : "",
+              sizeof published->prune_error);
+}
+
 static void job_finish(struct backups *backups)
 {
     struct job *job = backups->job;
@@ -210,6 +221,7 @@ static void job_finish(struct backups *backups)
     if (job->error == NULL) {
         backups->listed = true;
         backups->failed_ms = 0;
+        if (job->stores) record_prune_result(backups, job->prune_error);
     } else {
         backups->failed_ms = clock_wall_ms();
     }
@@ -251,6 +263,7 @@ static void on_tick(uv_timer_t *timer)
     server_status_get(backups->plane->status, &status);
     if (!status.leads) { /* another server may add backups to this directory */
         backups->listed = false;
+        record_prune_result(backups, NULL);
         backups->failed_ms = 0;
         if (backups->published.error[0] != '\0' || backups->published.newest_ms != 0)
             publish(backups, "");
@@ -278,6 +291,7 @@ static void on_job_done(void *data, bool abandoned)
         on_tick(&job->owner->timer);
     }
     g_clear_error(&job->error);
+    g_clear_error(&job->prune_error);
     g_free(job->folder);
     g_free(job);
 }

@@ -8,8 +8,9 @@
 
 /* See backups.h. */
 struct backup_status {
-    uint64_t newest_ms; /* since 1970; 0: there is none, or this server keeps none now */
-    char error[200];    /* why the last one could not be stored; "": it was */
+    uint64_t newest_ms;    /* since 1970; 0: there is none, or this server keeps none now */
+    char error[200];       /* why the last one could not be stored; "": it was */
+    char prune_error[200]; /* why old backups could not be deleted; "": no error */
 };
 
 struct server_status {

@@ -124,6 +124,9 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
     if (status->backups.error[0] != '\0') {
         raise_alarm(alarms, "snapshot_failed", "cannot save a snapshot to --snapshot-dir: %s",
                     status->backups.error);
+    } else if (status->backups.prune_error[0] != '\0') {
+        raise_alarm(alarms, "snapshot_failed", "cannot delete old backups: %s",
+                    status->backups.prune_error);
     }
     unsigned missing = blob_upkeep_missing(alarms->thread->server->blob_upkeep);
     if (missing > 0) {

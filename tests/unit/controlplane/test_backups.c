@@ -1,5 +1,5 @@
-/* test_backups.c — the status of backups while their disk hangs. The control plane is a
- * fake. */
+/* test_backups.c — the status of backups while their disk hangs or pruning fails. The control
+ * plane is a fake. */
 #include "base/clock.h"
 #include "base/files/folder.h"
 #include "base/files/new_file.h"
@@ -7,6 +7,7 @@
 #include "controlplane/controlplane.h"
 
 #include <check.h>
+#include <glib/gstdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -70,12 +71,42 @@ START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
 }
 END_TEST
 
+START_TEST(a_failure_to_prune_is_not_a_failed_backup)
+{
+    g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
+    g_autofree char *old = g_build_filename(folder, "brood-20200101T000000Z.snapshot", NULL);
+    const struct backup_options options = {
+        .folder = folder, .every_ms = 3600000, .keep = 1, .version = "1"};
+    struct controlplane plane = {0};
+    uv_loop_t loop;
+    uint64_t stored_ms, start_ms = clock_wall_ms();
+    state = state_new();
+    published = (struct backup_status){0};
+    ck_assert_int_eq(g_mkdir(old, 0700), 0); /* unlink fails on a directory, even for root */
+    ck_assert_int_eq(uv_loop_init(&loop), 0);
+    struct backups *backups = backups_open(&loop, &plane, 1, &options);
+    while (published.newest_ms < start_ms)
+        uv_run(&loop, UV_RUN_ONCE);
+    ck_assert_str_eq(published.error, ""); /* an error here would cause another backup */
+    ck_assert(strstr(published.prune_error, old) != NULL);
+    ck_assert(backups_find_newest(folder, &stored_ms, NULL));
+    ck_assert_uint_eq(stored_ms / 1000, published.newest_ms / 1000);
+    backups_close(backups);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    backups_free(backups);
+    ck_assert_int_eq(uv_loop_close(&loop), 0);
+    state_free(state);
+    ck_assert(folder_remove(folder, NULL));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("backups");
     TCase *tests = tcase_create("backups");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, a_disk_that_hangs_is_reported_until_a_backup_is_stored);
+    tcase_add_test(tests, a_failure_to_prune_is_not_a_failed_backup);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
