@@ -1,9 +1,9 @@
 #!/bin/sh
-# Makes ./configure. Needed in a checkout from git; a release tarball has it already.
+# Generates ./configure. This is needed in a git checkout; a release tarball already includes it.
 set -e
 cd "$(dirname "$0")"
-# What is up to date is left alone, so that build folders need not be configured again; but a run that was interrupted may have
-# left half a file.
+# Files that are up to date are kept, so that build directories need not be reconfigured. After an interrupted run, all files
+# are regenerated, because some may be incomplete.
 complete=autom4te.cache/complete
 [ -e "$complete" ] || set -- --force
 rm -f "$complete"

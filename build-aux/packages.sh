@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2034
-# Sourced by quickstart and runtests: the Debian packages that are needed, and their installation.
+# Sourced by quickstart and runtests: the required Debian packages, and functions to install them and to build brood.
 
 # To build and to run the examples.
 packages_build="libc6-dev ca-certificates $(build-aux/needs debian | tr '\n' ' ')"
-# For the tests besides.
+# Additional packages for the tests.
 packages_test="curl jq wrk python3-yaml python3-jsonschema check bind9-dnsutils man-db clang binutils patchelf openssl xz-utils zstd shellcheck flake8 iproute2 nftables tcpdump tzdata"
 # For the suites `format`, `format-python`, `web` and `openapi`, which are skipped where these cannot be installed.
 packages_format="clang-format-19"
@@ -26,11 +26,11 @@ packages_missing() {
     done
 }
 
-# packages_install NAME...: installs what is missing and says which. Quiet when nothing is.
+# packages_install NAME...: lists and installs the missing packages. Prints nothing if none is missing.
 packages_install() {
     if ! command -v dpkg-query >/dev/null 2>&1; then
         missing=$(build-aux/needs quickstart) && return 0
-        echo "This is not a Debian system: install what is missing, then try again" >&2
+        echo "This is not a Debian system: install the following packages, then try again" >&2
         echo "$missing" >&2
         return 1
     fi
@@ -40,7 +40,7 @@ packages_install() {
     as_root=
     if [ "$(id -u)" -ne 0 ]; then
         if ! command -v sudo >/dev/null 2>&1; then
-            echo "Neither root nor sudo: install them with 'apt-get install $missing' and try again" >&2
+            echo "Cannot install packages without root or sudo: run 'apt-get install $missing' as root, then try again" >&2
             return 1
         fi
         as_root=sudo
@@ -55,24 +55,24 @@ packages_install() {
     fi
     tail -n 20 "$packages_log" >&2
     rm -f "$packages_log"
-    echo "The packages could not be installed" >&2
+    echo "Cannot install the packages; see the output above" >&2
     return 1
 }
 
 # built_with DIRECTORY ARGUMENTS: a line for each thing outside the tree that a build depends on.
 built_with() {
-    # As `configure` found it; a folder that was never configured has none.
+    # The compiler that `configure` found; empty if the directory was never configured.
     compiler=$(sed -n 's/^CC = //p' "$1/Makefile" 2>/dev/null)
     printf '%s\n' "arguments $2" "tree $PWD" "configure.ac $(cksum <configure.ac)" \
         "environment $(env | grep -E '^(CC|CFLAGS|CPPFLAGS|LDFLAGS|LIBS|PKG_CONFIG[A-Z_]*)=' | sort | tr '\n' ' ')"
-    # dpkg also knows packages that others merely name: they have no version.
+    # Skip lines without a version: dpkg also lists packages that are only mentioned by other packages.
     # shellcheck disable=SC2086 # lists of words
     { ${compiler:-:} --version | head -n 1; dpkg-query -W libraft-dev $packages_build $packages_test | awk 'NF > 1'; } 2>/dev/null
 }
 
 # build_in DIRECTORY [CONFIGURE-ARGUMENT...]: builds the tree (which is the current directory) out of tree.
-# Without arguments, a folder that was configured by hand keeps those that it has. make knows what is out of date in the tree;
-# DIRECTORY/built-with has the rest. It is written last, so that a run that was interrupted counts for nothing.
+# Without arguments, a directory that was configured by hand keeps its arguments. make tracks changes in the tree, and
+# DIRECTORY/built-with records all other inputs. That file is written last, so that an interrupted run is repeated.
 # The log is DIRECTORY/build.log.
 build_in() {
     build_dir=$1
@@ -88,7 +88,7 @@ build_in() {
     fi
     built_with "$build_dir" "$arguments" >"$stamp.now"
     if ! cmp -s "$stamp.now" "$stamp"; then
-        # What has only been added (a package, say) leaves the objects good; what has changed or gone does not.
+        # An added input, such as a new package, leaves the objects valid. A changed or removed input requires a clean build.
         if [ ! -s "$stamp" ] || grep -vxFf "$stamp.now" "$stamp" >>"$build_log"; then
             find "$build_dir" -mindepth 1 -maxdepth 1 ! -name test-logs ! -name build.log -exec rm -rf {} +
         fi

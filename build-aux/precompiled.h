@@ -1,5 +1,5 @@
-/* precompiled.h — what gcc parses once for all files (see Makefile.am). No source includes it or
- * relies on it: other compilers build without it. */
+/* precompiled.h — headers that gcc parses once for all files (see Makefile.am). No source includes
+ * or relies on it: other compilers build without it. */
 #include "model/brood.pb-c.h"
 
 #include <glib.h>

@@ -1,4 +1,4 @@
-/* hello.c — a worker that says hi at random intervals, hands its delay over when it is moved, and
+/* hello.c — a worker that says hi at random intervals, hands off its delay when it is moved, and
  * crashes when it is told to:
  *
  *     brood call hello-c '{"type":"status"}'
@@ -48,7 +48,7 @@ static void on_message(const cJSON *body, void *data)
 static cJSON *on_begin_handoff(void *data)
 {
     const struct worker *worker = data;
-    printf("%s hands its delay of %d ms over\n", worker->name, worker->delay_ms);
+    printf("%s hands off its delay of %d ms\n", worker->name, worker->delay_ms);
     cJSON *state = cJSON_CreateObject();
     cJSON_AddNumberToObject(state, "delay_ms", worker->delay_ms);
     return state;
@@ -61,7 +61,7 @@ static void on_end_handoff(const cJSON *state, void *data)
     if (!cJSON_IsNumber(delay) || delay->valuedouble < 1 || delay->valuedouble > DELAY_MAX_MS)
         return;
     worker->delay_ms = delay->valueint;
-    printf("%s goes on with a delay of %d ms\n", worker->name, worker->delay_ms);
+    printf("%s continues with a delay of %d ms\n", worker->name, worker->delay_ms);
 }
 
 int main(void)
@@ -78,7 +78,7 @@ int main(void)
     worker.delay_ms = 1 + (int)(random() % DELAY_MAX_MS);
     struct brood *brood = brood_open();
     if (brood == NULL) {
-        fprintf(stderr, "no channel: run it by brood, with \"channel\": true\n");
+        fprintf(stderr, "no channel: run this program under brood, with \"channel\": true\n");
         return EXIT_FAILURE;
     }
     brood_notify("READY=1");
@@ -90,7 +90,7 @@ int main(void)
             continue;
         }
         if (brood_step(brood, &callbacks, (int)left_ms) < 0) {
-            perror("the channel");
+            perror("cannot use the channel");
             return EXIT_FAILURE;
         }
         if (worker.crash) abort();

@@ -44,11 +44,11 @@ function take(line) {
   if (message.type === 'message') {
     takeMessage(message);
   } else if (message.type === 'begin_handoff' || (message.type === 'resolve_conflict' && message.id)) {
-    console.log(`${name} hands its delay of ${delayMs} ms over`);
+    console.log(`${name} hands off its delay of ${delayMs} ms`);
     say({ type: 'resume', id: message.id, state: { delay_ms: delayMs } });
   } else if (message.type === 'end_handoff') {
     delayMs = message.state.delay_ms;
-    console.log(`${name} goes on with a delay of ${delayMs} ms`);
+    console.log(`${name} continues with a delay of ${delayMs} ms`);
     clearTimeout(timer);
     timer = setTimeout(greet, delayMs);
   }

@@ -32,7 +32,7 @@ def take(line):
     kind, body, state = message.get("type"), message.get("body"), message.get("state")
     if kind == "message":
         crash = isinstance(body, dict) and body.get("type") == "crash"
-        if "id" in message:  # a call: the reply names its id
+        if "id" in message:  # a call: the reply must include its id
             say(
                 {
                     "type": "reply",
@@ -43,11 +43,11 @@ def take(line):
         if crash:
             os.abort()
     elif kind == "begin_handoff" or (kind == "resolve_conflict" and "id" in message):
-        print(f"{NAME} hands its delay of {delay_ms} ms over", flush=True)
+        print(f"{NAME} hands off its delay of {delay_ms} ms", flush=True)
         say({"type": "resume", "id": message.get("id", 0), "state": {"delay_ms": delay_ms}})
     elif kind == "end_handoff" and isinstance(state, dict):
         delay_ms = state["delay_ms"]
-        print(f"{NAME} goes on with a delay of {delay_ms} ms", flush=True)
+        print(f"{NAME} continues with a delay of {delay_ms} ms", flush=True)
 
 
 rest = b""

@@ -1,5 +1,5 @@
 #!/bin/sh
-# hello.sh — the worker of hello.c in shell: lines are matched, not parsed, which works because brood writes them without blanks.
+# hello.sh — the worker of hello.c in shell: lines are matched, not parsed, which works because brood writes them without spaces.
 eval "exec 3<&$BROOD_CHANNEL_FD 4>&$BROOD_CHANNEL_FD"
 delay_ms=$(( $(od -An -N2 -tu2 /dev/urandom) % 5000 + 1 ))
 
@@ -17,11 +17,11 @@ greet_again() {
     greeter=$!
 }
 
-number_of() { # KEY: its number in $line
+number_of() { # prints the number for the key $1 in $line
     printf '%s\n' "$line" | sed -n "s/.*\"$1\":\([0-9]*\).*/\1/p"
 }
 
-# `read` without IFS and with -r: the line as it is.
+# With an empty IFS and -r, `read` returns the line unchanged.
 greet_again
 while IFS= read -r line <&3; do
     case $line in
@@ -38,12 +38,12 @@ while IFS= read -r line <&3; do
         [ -z "$crashing" ] || kill -ABRT $$
         ;;
     '{"type":"begin_handoff"'* | '{"type":"resolve_conflict","id":'*)
-        echo "$BROOD_NAME hands its delay of $delay_ms ms over"
+        echo "$BROOD_NAME hands off its delay of $delay_ms ms"
         echo "{\"type\":\"resume\",\"state\":{\"delay_ms\":$delay_ms}}" >&4
         ;;
     '{"type":"end_handoff"'*)
         delay_ms=$(number_of delay_ms)
-        echo "$BROOD_NAME goes on with a delay of $delay_ms ms"
+        echo "$BROOD_NAME continues with a delay of $delay_ms ms"
         greet_again
         ;;
     esac

@@ -1,4 +1,4 @@
-# examples: specs to try, and programs that speak with brood
+# examples: specs to try, and programs that communicate with brood
 examplesdir = $(pkgdatadir)/examples
 dist_examples_DATA = examples/examples.json examples/web.json examples/exiting-worker.json \
 	examples/crash-looper.json examples/rest-for-one.json examples/stubborn.json examples/floating-ip.yaml \
@@ -25,7 +25,7 @@ examples_hello_SOURCES = examples/hello.c
 examples_hello_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/libbrood
 examples_hello_LDADD = $(LIBBROOD_LIBS)
 
-# Their specs name the programs by their places: in examples/ of the build directory as it is, in examples/installed as it will be.
+# The specs contain the programs' paths: those in examples/ refer to the build, those in examples/installed to the installation.
 BUILT_EXAMPLES = examples/hello.json examples/hello-node.json
 INSTALLED_EXAMPLES = examples/installed/hello.json examples/installed/hello-node.json
 noinst_DATA = $(BUILT_EXAMPLES)

@@ -1,6 +1,6 @@
-# packaging: what a machine needs to run brood as services, and Debian's packages of it.
+# packaging: the files for running brood as systemd services, and the Debian packages.
 statedir = $(localstatedir)/lib
-# Below the prefix, where systemd looks in /usr and in /usr/local. A distribution may name another place.
+# These are below the prefix, because systemd searches both /usr and /usr/local. A distribution may override them.
 systemdunitdir = $(prefix)/lib/systemd/system
 sysusersdir = $(prefix)/lib/sysusers.d
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
@@ -22,7 +22,7 @@ fill_in = sed -e 's|[@]bindir[@]|$(1)|' -e 's|[@]sysconfdir[@]|$(2)|' -e 's|[@]s
 packaging/%: $(srcdir)/packaging/%.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(call fill_in,$(bindir),$(sysconfdir),$(statedir),$(docdir)) $< > $@.new && mv $@.new $@
 
-# Settings that somebody has changed are neither replaced nor removed.
+# Modified configuration files are neither replaced nor removed.
 install-settings: $(SETTINGS)
 	$(MKDIR_P) "$(DESTDIR)$(broodconfdir)"
 	for name in server.conf agent.conf; do test -e "$(DESTDIR)$(broodconfdir)/$$name" || \
@@ -32,7 +32,7 @@ uninstall-settings:
 		rm -f "$(DESTDIR)$(broodconfdir)/$$name"; done
 .PHONY: install-settings uninstall-settings
 
-# Debian's packages, built from the tarball in a folder of their own; they end up in deb/.
+# Debian's packages, built from the tarball in a separate directory. The results are in deb/.
 EXTRA_DIST += packaging/debian/brood-agent.needrestart packaging/debian/brood-server.needrestart packaging/debian/brood.install \
 	packaging/debian/brood.lintian-overrides packaging/debian/brood.postinst \
 	packaging/debian/brood.postrm packaging/debian/brood.prerm packaging/debian/changelog packaging/debian/control packaging/debian/copyright \

@@ -8,7 +8,7 @@ build=$(sha256sum shop.tar.gz | cut -c1-64)
 answer=$(mktemp)
 trap 'rm -f "$answer"' EXIT
 
-# ask PATH [CURL OPTION...]: the body is in $answer afterwards. The token stays out of curl's arguments.
+# ask PATH [CURL OPTION...]: stores the response body in $answer. The token is not passed in curl's arguments.
 ask() {
     path=$1 && shift
     echo "${BROOD_TOKEN:+Authorization: Bearer $BROOD_TOKEN}" |
@@ -27,7 +27,7 @@ manifest=$(jq -n --arg build "$build" --arg commit "$commit" '[{blob: $build, un
          ports: {http: 0}, ready: {type: "http", port: "http", path: "/version"}, groups: ["web"]}]}')
 
 ask "blobs/$build" --upload-file shop.tar.gz
-# With the key, a request that curl repeats is applied once.
+# The idempotency key ensures that a request is applied only once if curl retries it.
 ask apply --json "$manifest" -H "Idempotency-Key: $(cat /proc/sys/kernel/random/uuid)"
 jq -r '.plan[] | "\(.name): \(.action)"' "$answer"
 id=$(jq -r .deployment "$answer")

@@ -5,8 +5,8 @@ user: www-data
 cwd: /srv/app
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
 ports: {http: 8000}
-ready: {type: http, port: http}  # it says READY=1 before a worker has loaded the application
+ready: {type: http, port: http}  # gunicorn sends READY=1 before a worker has loaded the application
 reload:
-  commands: [{command: [/usr/bin/gunicorn, --check-config, "app:app"]}]  # a worker that cannot load it ends them all
+  commands: [{command: [/usr/bin/gunicorn, --check-config, "app:app"]}]  # gunicorn exits if a worker cannot load the application
   signal: SIGHUP
 shutdown_ms: 30000  # more than --graceful-timeout

@@ -1,6 +1,6 @@
 # HAProxy from Debian's package. See docs/guides/recipes.md.
 name: haproxy
-command: [/usr/sbin/haproxy, -Ws, -f, /etc/haproxy/haproxy.cfg]  # its workers take the user of that file
+command: [/usr/sbin/haproxy, -Ws, -f, /etc/haproxy/haproxy.cfg]  # the workers run as the user set in that file
 directories: [{type: runtime, path: haproxy}]
 ready: {type: notify}
 reload:

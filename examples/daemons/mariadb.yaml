@@ -6,10 +6,10 @@ umask: "0007"
 placement: {require: [mariadb-data]}  # a label of the node that has the data
 directories:
   - {type: runtime, path: mysqld}
-  - {type: state, path: mysql}  # binds it to its data
+  - {type: state, path: mysql}  # binds the child to its data
 process: {rlimits: {nofile: "32768"}}
 ports: {sql: 3306}
 ready: {type: notify, timeout_ms: 900000}
-reload:  # it reads its option files only at the start
+reload:  # MariaDB reads its option files only at startup
   commands: [{command: [/usr/bin/mariadb-admin, flush-logs, flush-privileges]}]
 shutdown_ms: 900000

@@ -1,6 +1,6 @@
 # A Node.js service, such as server.js beside this file. See docs/guides/recipes.md.
 name: node
-command: [/usr/bin/node, server.js]  # not `npm start`: the signals are for the service
+command: [/usr/bin/node, server.js]  # not `npm start`: signals must reach the service
 env: {NODE_ENV: production}
 user: www-data
 cwd: /srv/app
@@ -8,5 +8,5 @@ sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
 ports: {http: 3000}
 ready: {type: http, port: http}
 health: {type: http, port: http, timeout_ms: 5000}  # notices a blocked event loop
-reload: {signal: SIGHUP}  # ends a service that has no handler for it
+reload: {signal: SIGHUP}  # terminates a service that has no SIGHUP handler
 shutdown_ms: 30000

@@ -10,4 +10,4 @@ directories:
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/], writable: [/etc/redis]}  # for CONFIG REWRITE
 ports: {redis: 6379}
 ready: {type: notify, timeout_ms: 600000}  # its port is open while it still loads
-shutdown_ms: 600000  # it saves first
+shutdown_ms: 600000  # allows time to save the data

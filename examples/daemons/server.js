@@ -1,4 +1,4 @@
-// The service of node.yaml. It answers with the file `greeting`, reads that again on SIGHUP, and finishes its requests on SIGTERM.
+// The service of node.yaml. It serves the file `greeting`, rereads the file on SIGHUP, and finishes its requests on SIGTERM.
 const fs = require('fs');
 const http = require('http');
 
@@ -8,6 +8,6 @@ const server = http.createServer((request, response) => response.end(greeting));
 process.on('SIGHUP', () => { greeting = fs.readFileSync('greeting'); });
 process.on('SIGTERM', () => {
   server.close();
-  setTimeout(() => server.closeAllConnections(), 10000).unref(); // close() alone waits for a silent client
+  setTimeout(() => server.closeAllConnections(), 10000).unref(); // close() alone would wait for an idle client
 });
 server.listen(process.env.BROOD_PORT_HTTP, '127.0.0.1');

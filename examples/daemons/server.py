@@ -1,4 +1,4 @@
-"""The service of python.yaml. It answers with the file `greeting`, reads that again on SIGHUP, and
+"""The service of python.yaml. It serves the file `greeting`, rereads the file on SIGHUP, and
 finishes its requests on SIGTERM."""
 
 import http.server
@@ -12,7 +12,7 @@ SIGNALS = {signal.SIGHUP, signal.SIGTERM}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    timeout = 10  # seconds that a silent client can delay a stop
+    timeout = 10  # seconds that an idle client can delay a stop
     greeting = GREETING.read_bytes()
 
     def do_GET(self):

@@ -1,6 +1,6 @@
 # Tomcat from Debian's package. It has no reload, but watches webapps/ by itself. See docs/guides/recipes.md.
 name: tomcat
-command: [/bin/sh, /usr/libexec/tomcat10/tomcat-start.sh]  # reads /etc/default/tomcat10, and becomes the JVM
+command: [/bin/sh, /usr/libexec/tomcat10/tomcat-start.sh]  # reads /etc/default/tomcat10, and executes the JVM
 env: {CATALINA_HOME: /usr/share/tomcat10, CATALINA_BASE: /var/lib/tomcat10, CATALINA_TMPDIR: /tmp}
 user: tomcat
 hooks:
@@ -13,5 +13,5 @@ sandbox:
   writable: [/etc/tomcat10/Catalina, /var/lib/tomcat10/webapps, /var/log/tomcat10]
 ports: {http: 8080}
 ready: {type: http, port: http, path: /, timeout_ms: 300000}  # its port is open before the applications are deployed
-success_exit_codes: [143]  # a JVM's answer to SIGTERM
+success_exit_codes: [143]  # a JVM's exit code after SIGTERM
 shutdown_ms: 60000
