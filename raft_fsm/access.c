@@ -16,7 +16,7 @@
 
 /* ------------------------------------------------------------------ what is there */
 
-/* It is also in the groups that `member` has joined, unless that is NULL. */
+/* The subject also includes the groups that `member` has joined, unless `member` is NULL. */
 static struct subject subject_of(const char *name, const struct spec *spec,
                                  const struct child_record *member)
 {
@@ -65,7 +65,8 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
 }
 
-/* "default" is everybody's, so it is not covered by a prefix that happens to match. */
+/* All tokens share the supervisor "default", so a prefix that happens to match does not cover
+ * it. */
 bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
                        struct fault *fault)
 {
@@ -100,7 +101,7 @@ bool access_group(const struct state *state, const Brood__Token *token, Brood__R
     return search.foreign == NULL || token_lacks(token, right, "the group", group, fault);
 }
 
-/* Where no spec says whose a deployment is: its supervisor's, and its maker's. */
+/* If no spec determines the scope of a deployment, its supervisor and its creator do. */
 static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
                         const Brood__Deployment *head, struct fault *fault)
 {
@@ -116,7 +117,7 @@ static bool access_change(const struct state *state, const Brood__Token *token,
 {
     const Brood__Deployment *head = change->deployment->head;
     const struct spec *spec = change->target != NULL ? change->target : change->before;
-    if (spec == NULL) /* it takes back something that was new */
+    if (spec == NULL) /* it rolls back a creation */
         return access_head(token, right, head, fault);
     const struct child_record *child = state_child(state, change->name);
     bool same = child != NULL && child->create_index <= head->modify_index;
@@ -135,7 +136,7 @@ bool access_deployment(const struct state *state, const Brood__Token *token,
     return deployment->change_count > 0 || access_head(token, right, deployment->head, fault);
 }
 
-/* An event does not record its child's groups, so those of now count. */
+/* An event does not record its child's groups, so the current groups are used. */
 static bool access_child_event(const struct state *state, const Brood__Token *token,
                                const struct event *event)
 {
@@ -179,12 +180,13 @@ bool access_event(const struct state *state, const Brood__Token *token, const st
 
 /* ------------------------------------------------------------------ specs */
 
-/* One command of a user's token. */
+/* The authorization check of one command from a user's token. */
 struct trial {
     const struct state *state;
     const Brood__Token *token;
     struct fault *fault;
-    GHashTable *groups; /* that it was found to be allowed to enter; NULL: none yet */
+    /* Groups that the token is already known to be allowed to enter; NULL: none yet. */
+    GHashTable *groups;
 };
 
 static bool blame(struct trial *trial, const char *field)
@@ -216,7 +218,7 @@ static const struct change *pending_change(const struct state *state, const char
     return step != NULL ? step->change : change;
 }
 
-/* The group of this name, and whatever has the name or is about to get it. */
+/* Checks the group with this name, and the object that has the name or is about to get it. */
 static bool may_share_name(struct trial *trial, const char *name)
 {
     const struct change *pending = pending_change(trial->state, name);
@@ -274,7 +276,7 @@ static bool may_claim_replicas(struct trial *trial, const char *service, int64_t
     return true;
 }
 
-/* A member gets the group's messages, and the traffic of those who look the group up. */
+/* A member receives the group's messages, and traffic from clients that look up the group. */
 static bool may_enter(struct trial *trial, const char *group)
 {
     if (trial->groups == NULL)
@@ -298,7 +300,7 @@ static bool may_change_supervised(const struct service_record *service, void *da
     return supervised->allowed;
 }
 
-/* Its strategy and its removal reach all of its children. */
+/* A supervisor's strategy and its removal affect all of its children. */
 static bool may_change_supervisor(struct trial *trial, const char *name)
 {
     if (!access_supervisor(trial->token, DEPLOY, name, trial->fault)) return false;
@@ -329,7 +331,7 @@ static bool may_replace(struct trial *trial, const char *name, const struct spec
                trial->token->name, user, name);
 }
 
-/* A write would end the rollout, and inherit the secrets that this was to give the name. */
+/* A write would abort the rollout, and inherit the secrets that the rollout was about to set. */
 static bool may_preempt(struct trial *trial, const char *name)
 {
     const struct change *pending = pending_change(trial->state, name);
@@ -359,8 +361,8 @@ static bool may_replace_all(struct trial *trial, const char *name)
     return true;
 }
 
-/* A follower reveals its target's node, and has a say in which one the target prefers. A name that
- * is still free must be one that the token could use itself. */
+/* A follower reveals its target's node, and influences which node the target prefers. If the
+ * target's name is unused, the token must be allowed to use that name itself. */
 static bool may_follow(struct trial *trial, const Brood__ChildSpec *spec,
                        const struct spec *present)
 {
@@ -458,7 +460,7 @@ static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
     return update != NULL && update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__ROLLBACK;
 }
 
-/* Whoever writes a release can make it fail, and so writes the spec that it falls back to. */
+/* The author of a release can make it fail, and so effectively writes the fallback spec too. */
 static bool may_fall_back(struct trial *trial, const char *name)
 {
     struct workload now;
@@ -476,7 +478,7 @@ static bool may_fall_back(struct trial *trial, const char *name)
     return blame(trial, "/update/on_failure");
 }
 
-/* The deployment is listed as that supervisor's, even if it changes nothing. */
+/* The deployment is listed under that supervisor, even if it changes nothing. */
 static bool may_name_supervisor(struct trial *trial, const Brood__ApplyManifest *manifest)
 {
     if (manifest->supervisor == NULL) return true;
@@ -538,7 +540,7 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
     return may_name_supervisor(trial, manifest) && may_follow_plan(trial, command);
 }
 
-/* To carry a deployment out, forwards or back, is to write the specs that come of it. */
+/* Running a deployment, forwards or as a rollback, counts as writing the resulting specs. */
 static bool may_carry_out(struct trial *trial, const struct deployment *deployment, bool returns)
 {
     for (size_t i = 0; i < deployment->change_count; i++) {
@@ -654,7 +656,7 @@ static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_
                         trial->fault));
 }
 
-/* Events and deployments know a token by its name, so it may not borrow another's. */
+/* Events and deployments identify a token by name, so a new token must not impersonate another. */
 static bool may_create(struct trial *trial, const Brood__TokenRequest *requested)
 {
     for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
@@ -679,7 +681,7 @@ static bool may_revoke(struct trial *trial, const char *id)
                       trial->token->name));
 }
 
-/* To confirm the tokens is to vouch for all of them, so the caller must be able to list them. */
+/* A confirmation applies to all tokens, so the caller must be able to list them. */
 static bool may_confirm_tokens(struct trial *trial)
 {
     for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
@@ -741,7 +743,8 @@ static bool user_may(struct trial *trial, const Brood__Command *command)
     }
 }
 
-/* A command about nothing that exists, such as an empty manifest, passes every check of a scope. */
+/* A command that refers to no existing object, such as an empty manifest, passes all scope
+ * checks. */
 static bool may_propose(const struct state *state, const Brood__Token *token,
                         const Brood__Command *command, struct fault *fault)
 {
@@ -754,7 +757,7 @@ static bool may_propose(const struct state *state, const Brood__Token *token,
     return allowed;
 }
 
-/* The node for which a token of this kind may give the command; NULL: none. */
+/* The node for which a token of this kind may send the command, or NULL. */
 static const char *node_of(const Brood__Command *command, Brood__Token__Kind kind)
 {
     if (kind == BROOD__TOKEN__KIND__JOIN) {
@@ -799,7 +802,7 @@ bool access_is_preview(const struct state *state, const Brood__Command *command)
     return record == NULL || !token_allows_anywhere(record->token, DEPLOY);
 }
 
-/* The checks are those of the write, so that a plan shows nothing that they do not cover. */
+/* Uses the same checks as the write, so that a plan reveals nothing outside their scope. */
 bool access_dry_run(const struct state *state, const Brood__Command *command, struct fault *fault)
 {
     bool is_preview = command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&

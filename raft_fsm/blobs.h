@@ -1,5 +1,5 @@
-/* blobs.h — which blobs the cluster has, and which of them specs name. The files themselves are
- * beside the log: blobs/blob_store.h. Pure. */
+/* blobs.h — the cluster's blobs, and the references to them from specs. The files themselves are
+ * stored next to the log: see blobs/blob_store.h. Pure. */
 #ifndef BROOD_RAFT_FSM_BLOBS_H
 #define BROOD_RAFT_FSM_BLOBS_H
 
@@ -7,9 +7,9 @@
 
 /* Borrowed until the state changes; NULL: there is none. */
 const Brood__Blob *state_blob(const struct state *state, const char *sum);
-/* The first one whose sum comes after `after` (NULL: the first of all), likewise. */
+/* The first blob whose sum sorts after `after` (NULL: the first of all). Also borrowed. */
 const Brood__Blob *state_next_blob(const struct state *state, const char *after);
-/* Whether a kept generation or an active deployment names it. */
+/* Whether a stored generation or an active deployment refers to the blob. */
 bool state_uses_blob(const struct state *state, const char *sum);
 /* The revision at which a blob was last removed; 0: never. */
 uint64_t state_blob_removed_index(const struct state *state);
@@ -18,7 +18,7 @@ uint64_t state_blob_removed_index(const struct state *state);
 
 struct blobs {
     GTree *records;         /* sum → Brood__Blob */
-    GHashTable *uses;       /* sum → how often it is named; its iteration order is never used */
+    GHashTable *uses;       /* sum → number of references; its iteration order is never used */
     uint64_t removed_index; /* of the last removal */
 };
 struct blobs *blobs_new(void);

@@ -112,7 +112,8 @@ static void note_left_behind(struct state *state, const struct child_record *nex
     state_note_child(state, next, "data_left_behind", reason);
 }
 
-/* As opposed to a spec that does not mention data, which may be a mistake that is rolled back. */
+/* False for a spec that merely does not mention data, which may be a mistake that is rolled
+ * back. */
 static bool is_unbound_on_purpose(const struct spec *spec)
 {
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);

@@ -14,15 +14,15 @@
 bool data_is_on(const Brood__DataLocation *data, const struct node_record *node);
 /* Borrowed. NULL if the child is not bound, or has not been placed yet. */
 const Brood__DataLocation *child_binding(const struct child_record *child);
-/* The only node that its binding allows: that of its data, or the target of a rebind. NULL if there
- * is no such limit. Borrowed. */
+/* The only node that the binding allows: the node with the data, or the target of a rebind. NULL if
+ * there is no such restriction. Borrowed. */
 const char *child_bound_node(const struct child_record *child);
 /* Why the child's binding forbids the node (static), or NULL. Every assignment must pass this. */
 const char *binding_refuses(const struct child_record *child, const struct node_record *node);
 
 /* Whether it should run, and either the node of its data or a state directory is unavailable. */
 bool child_awaits_data(const struct child_record *child);
-/* How many children do. */
+/* The number of children for which child_awaits_data is true. */
 size_t state_awaiting_data(const struct state *state);
 /* The reason of a child whose bound node refuses it, with the command that starts it regardless.
  * `node` is NULL if that has been removed. For g_free. */

@@ -64,8 +64,8 @@ static const struct node_record *may_be_held_by(const struct state *state,
     return NULL;
 }
 
-/* A node on which a stray of this child may be alive, or NULL. On a lost node only held ones
- * are. */
+/* A node on which a stray of this child may be alive, or NULL. On a lost node, only held strays can
+ * be alive. */
 static const char *stray_node(const struct state *state, const struct child_record *child)
 {
     const struct stray before = {.name = (char *)child->name, .node = (char *)""};

@@ -32,8 +32,8 @@ struct event {
     bool frees_memory; /* a child has given up memory that was reserved for it (memory.h) */
     char name_bytes[];
 };
-/* Both return one reference, and copy the strings or take them from the cache. The caller counts
- * only if all its three strings are there. */
+/* Both return one reference, and copy the strings or take them from the cache. The caller's
+ * identity is recorded only if all three of its strings are set. */
 struct event *event_new(const struct event *draft, struct string_cache *strings);
 struct event *event_from_message(const Brood__Event *message, struct string_cache *strings);
 struct event *event_ref(const struct event *event);

@@ -1,5 +1,5 @@
-/* external_names.c — names that somebody has registered for what brood does not run: the records,
- * and the order in which they were last refreshed. */
+/* external_names.c — registered names of processes that brood does not run: the records, and the
+ * order in which they were last refreshed. */
 #include "base/compare.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
@@ -95,7 +95,7 @@ size_t state_name_count(const struct state *state)
 
 void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit, void *data)
 {
-    /* No name is greater than this one, so the bound lies behind all of the revision `after`. */
+    /* No name sorts after this one, so the bound follows all names of the revision `after`. */
     struct name_record last = {.name = (char *)"\xff"};
     const struct slot bound = {.record = &last, .refreshed_index = after};
     GTreeNode *at = g_tree_upper_bound(state->external->by_refresh, &bound);

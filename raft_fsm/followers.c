@@ -30,7 +30,7 @@ void followers_each(GTree *followers, const char *target, child_visitor visit, v
 
 /* ------------------------------------------------------------------ targets */
 
-/* Writes refuse a cycle, but a rollback, or a rollout that is half done, can still make one. */
+/* Writes reject a cycle, but a rollback or a partial rollout can still create one. */
 static bool has_endless_chain(const struct state *state, const struct child_record *target)
 {
     for (unsigned links = 1; target != NULL && target->spec->follows != NULL; links++) {
@@ -125,7 +125,7 @@ struct following state_following(const struct state *state, const struct child_r
     followers_each(state->followers, child->name, collect, found);
     for (guint i = 0; i < found->len; i++) {
         const struct child_record *follower = found->pdata[i];
-        /* Each child has one target, so a cycle that is reached leads through the first. */
+        /* Each child has one target, so any reachable cycle includes the first child. */
         if (strcmp(follower->name, child->name) == 0 || !child_wants_to_run(follower)) continue;
         bool is_there = child->node != NULL && g_strcmp0(follower->node, child->node) == 0;
         following.children += is_there;

@@ -15,9 +15,9 @@ const char *state_target_node(const struct state *state, const char *target);
 /* Why that is NULL: "it follows 'db', which is stopped". For g_free. */
 char *state_target_absence(const struct state *state, const char *target);
 
-/* Whether the child is placed by its target. It is not if it has none, or if their supervisor
- * starts it before the target, in which case each would wait for the other. But one that is
- * about to be bound to its data always is, because it could not follow later. */
+/* Whether the child's placement depends on its target. It does not if there is no target, or if
+ * their supervisor starts the child before the target, because each would wait for the other. It
+ * always does for a child that is about to be bound to its data, which could not follow later. */
 bool follower_is_tied(const struct state *state, const struct child_record *child);
 /* Why same_node_as forbids the node to the child (static), or NULL. It complements
  * node_refuses_child. */
@@ -28,7 +28,7 @@ bool follower_is_left_behind(const struct state *state, const struct child_recor
 /* Whether the child's target stays on the child's node for now. */
 bool follower_is_with_target(const struct state *state, const struct child_record *child);
 
-/* What comes along with a child: its followers, theirs, and so on. */
+/* The children that move with a child: its followers, their followers, and so on. */
 struct following {
     size_t children;       /* that are on its node */
     uint64_t memory_bytes; /* the limits of those of its supervisor that are to run */

@@ -64,7 +64,7 @@ static void apply_kind(struct state *state, const Brood__Command *command,
     case KIND(RESEAL_SECRETS): apply_reseal_secrets(state, command->reseal_secrets, result); return;
     case KIND(BEGIN_ERA): apply_begin_era(state, command->begin_era, result); return;
     case KIND(SETTLE_ERA): apply_settle_era(state, command->settle_era, result); return;
-    /* A newer server's command, or none: refused alike everywhere. */
+    /* An unknown or missing command is rejected identically on every server. */
     case BROOD__COMMAND__KIND__NOT_SET: break;
     default: break;
     }
@@ -116,7 +116,8 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
     result->deployment = record->deployment;
     result->changed = true;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
-        /* What is left to do, child by child: nothing, unless somebody has changed them since. */
+        /* Plan the remaining work for each child. There is none unless the children have changed
+         * since. */
         struct apply_result now = {0};
         message_autofree Brood__Command *merged = NULL;
         if (command_merge_secrets(state, command, &merged, &now.fault))
@@ -184,7 +185,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     if (command_merge_secrets(state, command, &merged, &result->fault))
         apply_kind(state, merged != NULL ? merged : command, result);
     if (result->fault.code == FAULT_NONE) command_note_secrets_keys(state, command);
-    /* What merely follows from an agent's report is not that node's doing. */
+    /* Indirect effects of an agent's report are not attributed to that node. */
     if (command->kind_case != KIND(DEPLOYMENT_REQUEST) &&
         command->kind_case != KIND(SERVICE_REQUEST))
         state->caller = NULL;
@@ -245,7 +246,7 @@ void state_try(const struct state *state, const Brood__Command *command,
     case KIND(PUT_NAME): check_put_name(state, command->put_name, result); return;
     case KIND(DELETE_NAME): check_delete_name(state, command->delete_name, result); return;
     case KIND(RESEAL_SECRETS): check_reseal_secrets(state, command->reseal_secrets, result); return;
-    case KIND(REBALANCE): return; /* nothing stands against it */
+    case KIND(REBALANCE): return; /* always allowed */
     default:
         fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command does not support a dry run");
         return;
@@ -454,7 +455,7 @@ static int on_snapshot_async(struct raft_fsm *raft, struct raft_buffer *buffers[
     return 0;
 }
 
-/* In libraft's thread, once for each on_snapshot that succeeded, whatever became of it. */
+/* In libraft's thread, once for each successful on_snapshot, whatever the snapshot's outcome. */
 static int on_snapshot_finalize(struct raft_fsm *raft, struct raft_buffer *buffers[],
                                 unsigned *count)
 {

@@ -35,8 +35,8 @@ void apply_result_clear(struct apply_result *result);
  * `result` is filled in any case; the caller clears it. */
 void state_apply(struct state *state, const Brood__Command *command, struct apply_result *result);
 
-/* A dry run: the result that state_apply would give, with the current revision, to a caller whom
- * access_command allows it. */
+/* A dry run: the result that state_apply would give at the current revision, assuming that
+ * access_command allows the command. */
 void state_try(const struct state *state, const Brood__Command *command,
                struct apply_result *result);
 

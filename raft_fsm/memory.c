@@ -88,8 +88,8 @@ struct node_memory state_node_memory(const struct state *state, const struct nod
 
 /* ------------------------------------------------------------------ what fits */
 
-/* A child that takes no more than it holds need not respect the reservations of others. Otherwise,
- * on a node that returns with less memory, those that were there would all wait for each other. */
+/* A child that needs no more than it already holds may ignore other reservations. Otherwise, if a
+ * node returns with less memory, its former children would all wait for each other. */
 static struct node_memory taken_by_others(struct node_memory memory,
                                           const struct child_record *child, uint64_t needed)
 {

@@ -3,8 +3,8 @@
 #include <glib.h>
 #include <string.h>
 
-/* A change after a copy costs as many increments as a chunk has names, a copy as many as there
- * are chunks. */
+/* A change after a copy costs one increment per name in the chunk. A copy costs one increment per
+ * chunk. */
 #define CHUNK_MAX 64
 
 struct chunk {

@@ -25,8 +25,8 @@ size_t name_set_count(const struct name_set *set);
 const char *name_set_get(const struct name_set *set, const char *name);
 /* Takes ownership of a reference, and replaces an equal name. */
 void name_set_put(struct name_set *set, char *name);
-/* The same where `old` is the very string that the set holds. Faster, because it is found by its
- * address: reading another name mostly misses the processor's cache. */
+/* The same, where `old` is the exact pointer that the set holds. This is faster because it compares
+ * addresses: reading another name usually misses the processor's cache. */
 void name_set_replace(struct name_set *set, char *old, char *name);
 /* Does nothing if there is no such name. */
 void name_set_remove(struct name_set *set, const char *name);

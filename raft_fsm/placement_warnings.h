@@ -1,5 +1,5 @@
-/* placement_warnings.h — what a spec asks for that the cluster does not have: most often a typo.
- * Pure. A cluster without nodes gives no warnings about them. */
+/* placement_warnings.h — warns when a spec requires something that the cluster does not have, which
+ * is usually a typo. Pure. A cluster without nodes gives no warnings about nodes. */
 #ifndef BROOD_RAFT_FSM_PLACEMENT_WARNINGS_H
 #define BROOD_RAFT_FSM_PLACEMENT_WARNINGS_H
 

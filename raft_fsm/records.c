@@ -109,7 +109,7 @@ struct spec *spec_new(const Brood__ChildSpec *message)
     uint8_t usual[1024];
     ProtobufCBufferSimple buffer = PROTOBUF_C_BUFFER_SIMPLE_INIT(usual);
     size_t size = brood__child_spec__pack_to_buffer(message, &buffer.base);
-    g_assert(buffer.len == size); /* else memory has ended */
+    g_assert(buffer.len == size); /* fails only if out of memory */
     struct spec *spec = spec_alloc(message, size);
     memcpy(spec->packed, buffer.data, size);
     if (buffer.must_free_data) g_free(buffer.data);

@@ -14,8 +14,8 @@ bool spec_equal(const struct spec *a, const struct spec *b);
 
 struct child_record *child_record_new(const char *name, struct spec *spec); /* owns the reference */
 struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */
-/* Ends the editing: the record gives up what it can share with others. Pointers to its shared
- * strings and to its `rare` from before are void. */
+/* Finishes editing: the record replaces its own data with shared copies where possible. Invalidates
+ * earlier pointers to its shared strings and to its `rare`. */
 void child_compact(struct child_record *child, struct string_cache *strings);
 /* Replaces `rare`, and takes ownership of the message. */
 void child_set_rare(struct child_record *child, Brood__ChildRare *rare);

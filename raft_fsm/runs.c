@@ -143,7 +143,7 @@ void runs_clear(struct child_record *next)
 static void end_run(const struct state *state, struct child_record *next, Brood__Run *run,
                     Brood__Run__State outcome, const char *reason)
 {
-    /* The node's clock has also given started_at, and its report may have been delayed. */
+    /* started_at also comes from the node's clock, and the node's report may have been delayed. */
     bool has_exited = run->state == RUN(RUNNING) && run->exit != NULL;
     MESSAGE_SET(run, ended_at, has_exited ? run->exit->at : state->at_ms);
     run->state = outcome;
@@ -230,7 +230,7 @@ void run_begin_after_stop(struct state *state, struct child_record *next)
 
 #define NOT_RETRIED "; it is not retried, because its spec has changed"
 
-/* The run waits for a retry, and the program that it would repeat is gone. */
+/* The run is waiting for a retry, but its program has been replaced. */
 static void cancel_retry(struct state *state, const struct child_record *old,
                          struct child_record *next, Brood__Run *run)
 {
@@ -382,7 +382,7 @@ void runs_follow_child(const struct state *state, struct child_record *next)
         while ((run = find_open(next, 0)) != NULL)
             end_run(state, next, run, RUN(STOPPED), "the child has become permanent");
     } else if (child_wants_to_run(next) && next->spec->scheduled && find_open(next, 0) == NULL) {
-        /* Whatever has made it pending, only a due time or a trigger begins a run of it. */
+        /* Whatever made the child pending, only a due time or a trigger begins a run. */
         if (next->node == NULL) schedule_set_idle(state, next);
     } else if (child_wants_to_run(next)) {
         if ((run = find_open(next, 0)) == NULL) run = add_run(state, next, 0);

@@ -26,7 +26,7 @@ const Brood__Run *child_newest_run(const struct child_record *child);
 const Brood__Run *child_run(const struct child_record *child, uint64_t number);
 
 bool spec_is_job(const struct spec *spec);
-/* Whether a job is at work on its node, so that a new spec or a drain has to wait for it. */
+/* Whether a job is running on its node, so that a new spec or a drain must wait for it. */
 bool child_is_left_to_finish(const struct child_record *child);
 
 /* Adds a run, and makes the child pending. If a run is in progress, the new one is queued behind
@@ -56,10 +56,10 @@ void runs_cancel_waiting(struct state *state, struct child_record *next, const c
 /* If the child is being stopped in order to start again, queues the run that it will start as. A
  * client learns that run from the response to its request. */
 void run_begin_after_stop(struct state *state, struct child_record *next);
-/* `next` is `old` with a new spec; `is_new_program` if that needs another process. Whoever has
- * requested the current run must not take the outcome of that process for their own, so the child
- * gets a new run, and a run that waits for a retry fails. A job with a schedule never gets a new
- * run: one that has had no attempt uses the new spec, or is stopped if the schedule is new. */
+/* `next` is `old` with a new spec; `is_new_program` is true if that requires a new process. The
+ * client that requested the current run must not be given that process's outcome, so the child gets
+ * a new run, and a run that is waiting for a retry fails. A job with a schedule never gets a new
+ * run: a run without an attempt uses the new spec, or is stopped if the schedule is new. */
 void runs_follow_spec(struct state *state, const struct child_record *old,
                       struct child_record *next, bool is_new_program);
 

@@ -98,7 +98,7 @@ struct state *state_new(void)
     Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
     spec.name = (char *)"default";
     struct supervisor_record *always = supervisor_record_new(&spec);
-    always->create_index = always->modify_index = 1; /* to a condition, 0 means absent */
+    always->create_index = always->modify_index = 1; /* in a condition, 0 means absent */
     state_load_supervisor(state, always);
     return state;
 }
@@ -245,7 +245,7 @@ void state_each_assigned(const struct state *state, const char *node, uint64_t a
 {
     const struct node_slot *slot = state_node_slot(state, node);
     if (slot == NULL) return;
-    /* No name is greater than this one, so the bound lies behind all children of index `after`. */
+    /* No name sorts after this one, so the bound follows all children with the index `after`. */
     struct child_record last = {.wanted_index = after, .name = (char *)"\xff"};
     const struct child_slot bound = {.record = &last};
     each_child(slot->assigned, after == 0 ? NULL : &bound, visit, data);

@@ -20,7 +20,7 @@
 struct spec {
     gatomicrefcount references;
     uint32_t size;         /* of `packed` */
-    char *supervisor;      /* behind `packed`, like the next two */
+    char *supervisor;      /* stored after `packed`, like the next two */
     char *owner;           /* or NULL */
     char *service;         /* whose template it is, or NULL */
     char *follows;         /* placement.same_node_as, or NULL */
@@ -70,13 +70,13 @@ struct lineage {
     bool ran_well : 1;       /* see workload.h; never set for a replica */
 };
 
-/* An older generation runs on while its node fetches the artifacts of the newest, or while a job
+/* An older generation keeps running while its node fetches the newest artifacts, or while a job
  * finishes its run. Owned by the child's record. */
 struct prefetch {
-    struct spec *outgoing; /* of assigned_generation, which runs on */
+    struct spec *outgoing; /* the spec of assigned_generation, which keeps running */
     uint64_t index;        /* when the fetch was requested */
     char *error;           /* why its last attempt failed, or NULL */
-    bool done;             /* it has them, and a rollout decides when the child is stopped */
+    bool done;             /* the node has the artifacts; a rollout decides when the child stops */
 };
 
 /* Its const strings are shared (base/shared_string.h). The order of the fields avoids padding. */
@@ -88,7 +88,7 @@ struct child_record {
      * that is being edited has its own. */
     Brood__ChildRare *rare;
     /* These two are not in `rare`, so that a copy of the record shares their bulk. */
-    struct prefetch *prefetch;           /* NULL, unless an older generation runs on meanwhile */
+    struct prefetch *prefetch;           /* NULL, unless an older generation is still running */
     struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
     uint64_t generation;
     struct lineage lineage;
@@ -149,19 +149,19 @@ struct spec *child_assigned_spec(const struct child_record *child);
  * surge replica shares a spec that has another name. With a NULL `arena`, for message_free. */
 Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const struct spec *spec,
                                     ProtobufCAllocator *arena);
-/* Is it desired to run, and has neither completed nor finally failed? */
+/* Whether the child is desired to run, and has neither completed nor permanently failed. */
 bool child_wants_to_run(const struct child_record *child);
 /* Is it ready, and not about to be stopped? Accepts NULL. */
 bool child_serves(const struct child_record *child);
 /* The same, and with its newest spec. */
 bool child_is_up(const struct child_record *child);
-/* Should it serve, and does not? A job never should. */
+/* Whether the child should be serving but is not. Always false for a job. */
 bool child_is_missed(const struct child_record *child);
 /* Whether a start has failed for lack of something that another node may have. */
 bool failure_is_of_node(Brood__ChildStatus__Failure failure);
 /* Has this node been unable to start it, since it last ran or its spec changed? */
 bool child_has_tried(const struct child_record *child, const char *node);
-/* The older epoch that may live on that node; 0: none. */
+/* The older epoch that may still be running on that node, or 0. */
 uint64_t child_overlap_on(const struct child_record *child, const char *node);
 /* Is it in the group, by its spec or by having joined? */
 bool child_in_group(const struct child_record *child, const char *group);
@@ -343,10 +343,9 @@ uint64_t state_cluster_index(const struct state *state);
 /* A node's state as it is shown: "ready", "silent", "lost", "draining", "drained", "leaving" or
  * "left". Static. */
 const char *state_node_state_name(const struct state *state, const struct node_record *node);
-/* May a child be placed on this node: is it ready and eligible, and do the spec's constraints hold?
- * NULL, or why not
- * ("draining", "constraint not met"; static). For a constraint `*constraint` (where `constraint` is
- * not NULL) is its text, borrowed from the spec. */
+/* Checks that the node is ready and eligible, and meets the spec's constraints. Returns NULL if so,
+ * or else a static reason ("draining", "constraint not met"). For an unmet constraint, sets
+ * `*constraint` to its text, borrowed from the spec, unless `constraint` is NULL. */
 const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
                                const char **constraint);
 
@@ -373,7 +372,8 @@ bool apart_names(const char *entry, const struct child_record *child);
 
 struct cluster_settings {
     const char *cluster_id; /* "" until the first leader has named it */
-    /* What the operator has set. Nodes hold their leases under state_lease_terms, which follow. */
+    /* The operator's settings. Nodes hold leases under state_lease_terms, which are derived from
+     * them. */
     int64_t lease_ms, kill_budget_ms, max_outage_ms;
     int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
     uint64_t maintenance_until; /* its end, in milliseconds since 1970; it may have passed */

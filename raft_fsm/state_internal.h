@@ -68,7 +68,7 @@ GTree *schedules_new(void);
 /* Adds the child or removes it, if it has a schedule. */
 void schedules_count(struct state *state, const struct child_record *child, bool one_more);
 
-/* raft_fsm/external_names.c: what is registered for things that brood does not run. */
+/* raft_fsm/external_names.c: the registered names of processes that brood does not run. */
 struct external_names;
 struct external_names *external_names_new(void);
 void external_names_free(struct external_names *names);
@@ -91,7 +91,7 @@ void state_add_stray(struct state *state, const char *name, const char *node, ui
 /* An agent reports that a stray is dead, or cannot be killed. False: the status says neither. */
 bool state_apply_stray_status(struct state *state, const char *node,
                               const Brood__ChildStatus *status);
-/* Forgets all strays of a node. The end of its lease is no reason to: held ones outlive it. */
+/* Forgets all strays of a node. Lease expiry is not enough for this: held strays outlive it. */
 void state_end_strays(struct state *state, const char *node);
 /* Whether a held child may still run on this node from before a recovery. */
 bool state_node_may_hold_strays(const struct state *state, const struct node_record *node);
@@ -161,7 +161,7 @@ struct state {
     GTree *restarting;           /* supervisors whose restart of siblings may be able to advance */
     GTree *touched_places; /* node → enum place_change: where to look for misplaced children */
     size_t apart;          /* children that keep apart from others */
-    uint32_t made;         /* children that the command under way has created */
+    uint32_t made;         /* children that the current command has created */
     uint64_t kills;        /* see state_kill_count */
     struct era era;
     GTree *strays; /* struct stray, in the order of names */
@@ -174,7 +174,7 @@ struct supervisor_slot *state_supervisor_slot(const struct state *state, const c
 void state_each_owned(const struct state *state, const char *owner, child_visitor visit,
                       void *data);
 
-/* What changed on a node, as far as placement cares. A later value includes the earlier ones. */
+/* What changed on a node that affects placement. A later value includes the earlier ones. */
 enum place_change {
     PLACE_NEIGHBOURS, /* its set of children; matters only for apart_from */
     PLACE_TERMS,      /* its labels, or what a child there requires */
@@ -199,7 +199,7 @@ void state_store_supervision(struct state *state, struct supervisor_record *next
 /* Adds an event about `shown` without storing anything. */
 void state_note_child(struct state *state, const struct child_record *shown, const char *type,
                       const char *reason);
-/* Gives the draft the revision, time and caller of the command under way, and adds a copy. */
+/* Sets the draft's revision, time and caller from the current command, and adds a copy. */
 void state_emit(struct state *state, struct event *draft);
 /* Pass -1 for no state, and NULL for no reason. */
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,

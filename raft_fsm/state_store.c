@@ -208,7 +208,7 @@ void state_note_child(struct state *state, const struct child_record *shown, con
     add_child_event(state, type, shown, shown, reason);
 }
 
-/* Marks the nodes on which this change can make a child misplaced, or end that. */
+/* Marks the nodes on which this change can make a child misplaced, or no longer misplaced. */
 static void touch_places(struct state *state, const struct child_record *old,
                          const struct child_record *next)
 {

@@ -45,7 +45,7 @@ const struct token_record *state_token(const struct state *state, const char *id
     return g_tree_lookup(state->tokens->by_id, id);
 }
 
-/* The time that this takes tells something of a hash, and so nothing of a secret. */
+/* The lookup time can leak information about a hash, but none about the secret. */
 const struct token_record *state_token_by_hash(const struct state *state, const char *hash)
 {
     return g_hash_table_lookup(state->tokens->by_hash, hash);

@@ -6,7 +6,7 @@
 #include "model/auth/token_rules.h"
 #include "raft_fsm/state.h"
 
-/* The id of a node's token is this and the node's name; any other is "t-" and a revision. */
+/* A node token's id is this prefix plus the node's name. Other ids are "t-" plus a revision. */
 #define TOKEN_NODE_PREFIX "node-"
 
 struct token_record {
@@ -27,7 +27,7 @@ const struct token_record *state_node_token(const struct state *state, const cha
 const struct token_record *state_token_after(const struct state *state, const char *id);
 /* Has there ever been a token with admin for all? */
 bool state_tokens_bootstrapped(const struct state *state);
-/* Fails with `conflict` if so. */
+/* Fails with `conflict` if there has been such a token. */
 bool state_check_bootstrap(const struct state *state, struct fault *fault);
 /* Changes whenever a token does. Local to this server's copy of the state. */
 uint64_t state_tokens_index(const struct state *state);
@@ -45,7 +45,8 @@ struct tokens {
 };
 struct tokens *tokens_new(void);
 void tokens_free(struct tokens *tokens);
-/* Stores a copy, in place of the token with its id, and lends it. `hash` is no other token's. */
+/* Stores a copy, replacing the token with the same id, and returns it borrowed. `hash` must be
+ * unique. */
 const struct token_record *state_store_token(struct state *state, const Brood__Token *token,
                                              const char *hash);
 void state_remove_token(struct state *state, const char *id);

@@ -15,7 +15,7 @@ struct room_request {
     const char *supervisor;
     const Brood__SupervisorSpec *spec; /* set by the same command; NULL: the stored one counts */
     size_t joining, leaving;           /* children */
-    const char *field;                 /* to blame for too many children */
+    const char *field;                 /* the field to report if there are too many children */
 };
 /* The supervisor exists, is not being removed, and stays within its max_children. */
 bool check_supervisor_room(const struct state *state, const struct room_request *request,
@@ -39,8 +39,8 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result);
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result);
-/* Creates or updates a child from a valid spec, as `step` says. NULL: it is put alone, and planned
- * here. Takes over `spec`, the stored form of `message`. */
+/* Creates or updates a child from a valid spec, according to `step`. If `step` is NULL, the change
+ * is planned here. Takes ownership of `spec`, the stored form of `message`. */
 void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
                     const Brood__PlanStep *step, struct apply_result *result);
 /* Gives a child the spec of its deployment, which it then shares. */
@@ -53,15 +53,15 @@ struct child_origin {
     uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;
 };
-/* Takes over `spec`. If a child of that name is still being removed, the new one starts once that
- * has stopped. */
+/* Takes ownership of `spec`. If a child with that name is still being removed, the new child starts
+ * once the old one has stopped. */
 void child_create(struct state *state, const char *name, struct spec *spec,
                   const struct child_origin *origin);
 /* May a deployment or a service give this spec to that name now? max_children is not checked: surge
  * replicas and the children that are deleted last may exceed it for a while. */
 bool check_child_room(const struct state *state, const char *name, const struct spec *spec,
                       struct fault *fault);
-/* Has the cluster room for so many more children? */
+/* Whether `count` more children fit within the cluster's limit. */
 bool check_cluster_room(const struct state *state, size_t count, const char *field,
                         struct fault *fault);
 /* Clears every wait and failure of a child that has no assignment. */
@@ -80,21 +80,22 @@ bool child_was_displaced(const struct state *state, const struct child_record *c
 /* Marks a child without a node as failed. It stays so until an operator restarts it. */
 void child_give_up(const struct state *state, struct child_record *next, const char *reason);
 
-/* ---- spec_change.c: what a new spec does to its child */
+/* ---- spec_change.c: the effects of a new spec on its child */
 /* Appends one step per spec, in order. Evaluates apart_from as if all the specs were applied. */
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                GPtrArray *plan);
 /* Gives the first `count` steps the warnings about their specs. `planned` is as in node_survey. */
 void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                        GHashTable *planned, GPtrArray *plan);
-/* Of the step of a spec that is put alone, only what acts: restarts, moves, reloads, and the
- * reason, which the caller frees. `stored` is the unpacked spec of `old`. */
+/* Plans the update of a single child. Fills in only the fields of the step that have an effect:
+ * restarts, moves, reloads, and the reason, which the caller frees. `stored` is the unpacked spec
+ * of `old`. */
 void plan_update(const struct state *state, const struct child_record *old,
                  const Brood__ChildSpec *stored, const Brood__ChildSpec *spec,
                  Brood__PlanStep *step);
 /* The caller fills in the other fields. */
 Brood__PlanStep *plan_step_new(const char *name, const char *action);
-/* Keeps copies of both, from which a response makes its diff. */
+/* Stores copies of both specs, from which the response's diff is computed. */
 void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before,
                          const struct spec *after);
 
@@ -103,15 +104,15 @@ bool check_service_request(const struct state *state, const Brood__ServiceReques
                            struct apply_result *result);
 void apply_service_request(struct state *state, const Brood__ServiceRequest *command,
                            struct apply_result *result);
-/* The active deployment that the request rolls back or hurries, or NULL if it does neither. */
+/* The active deployment that the request rolls back or speeds up, or NULL if it does neither. */
 const struct deployment *service_request_reverses(const struct state *state,
                                                   const Brood__ServiceRequest *command);
 /* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault);
-/* How the replicas that a template and a count call for compare with the children that exist. */
+/* Compares the replicas required by a template and a count with the children that exist. */
 struct replica_plan {
-    const char *field;  /* to blame for a name that is taken */
-    GPtrArray *adopted; /* gets the other children that have such a name; NULL: they are refused */
+    const char *field;  /* the field to report if a name is in use */
+    GPtrArray *adopted; /* receives other children with such a name; NULL: they are an error */
     uint32_t wanted, missing;
     uint32_t kept, outdated; /* replicas that stay, and those of them that have another spec */
     uint32_t stopped;        /* of those that stay */
@@ -126,8 +127,8 @@ void apply_advance_schedules(struct state *state, const Brood__AdvanceSchedules 
                              struct apply_result *result);
 /* Makes a job without an assignment wait for its next due time. */
 void schedule_set_idle(const struct state *state, struct child_record *next);
-/* Begins the schedule of `next`'s spec at the present time, or ends the former one if the spec has
- * none. Due times that were handled stay so. */
+/* Starts the schedule of `next`'s spec at the current time, or ends the previous schedule if the
+ * spec has none. Due times that were already handled remain handled. */
 void schedule_reset(struct state *state, struct child_record *next);
 /* Calls schedule_reset if the change of the spec changes the due times. */
 void schedule_follow_spec(struct state *state, struct child_record *next,
@@ -139,7 +140,7 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
 const char *schedule_trigger(struct state *state, struct child_record *next);
 const char *schedule_pause(struct child_record *next);
 const char *schedule_resume(struct state *state, struct child_record *next);
-/* Keeps every due time up to the present from running: the lost history may have run it. */
+/* Prevents all due times up to now from running, because the lost history may have run them. */
 void schedules_begin_era(struct state *state);
 
 /* ---- same_node_as.c */
@@ -154,9 +155,10 @@ struct sibling {
     const char *supervisor;
     size_t position; /* in its manifest */
 };
-/* Do they have the order of their positions? Sorts the array of struct sibling. */
+/* Whether the siblings are ordered as their positions are. Sorts the array of struct sibling. */
 bool siblings_are_in_order(GArray *siblings);
-/* Gives the order of the NULL-terminated `names` to those of them that exist and have one. */
+/* Reorders the children in the NULL-terminated `names` to match that list. Ignores those that do
+ * not exist or are not ordered. */
 void siblings_set_order(struct state *state, char *const *names);
 
 /* ---- misplaced.c: running children whose placement forbids their node */
@@ -177,19 +179,19 @@ uint32_t child_note_ends(struct child_record *next, const struct child_record *o
 /* The back-off after the child's last exit. Sets `often` if its streak exceeds
  * restart_limit.max. */
 uint64_t child_wait_ms(const struct child_record *child, bool *often);
-/* The wait of a job after so many failed attempts of its run. */
+/* The delay before a job's next attempt, after the given number of failed attempts. */
 uint64_t child_retry_wait_ms(const struct child_record *child, uint32_t attempts);
-/* Its backoff.min_ms, but at most as long as the servers ever wait. */
+/* The child's backoff.min_ms, capped at the servers' maximum delay. */
 uint64_t child_min_wait_ms(const struct child_record *child);
 /* If its streak exceeds its `retries`, the reason for giving up, for g_free; otherwise NULL. An
  * agent applies the same rule to the restarts that it decides on. */
 char *child_out_of_retries(const struct child_record *child);
 enum restart_limit {
     RESTARTS_KEPT,
-    RESTARTS_STOP_CHILD, /* `given_up` is set: it is not to run any more */
+    RESTARTS_STOP_CHILD, /* `given_up` is set: the child must not run again */
     RESTARTS_STOP_ALL,   /* the same; store it, then call supervisor_stop_all */
 };
-/* Counts restarts for the supervisor's max_restarts, at the time of the command under way. */
+/* Counts restarts against the supervisor's max_restarts, at the time of the current command. */
 enum restart_limit child_count_restarts(struct state *state, struct child_record *next,
                                         uint32_t added);
 void supervisor_stop_all(struct state *state, const char *name, const char *reason);
@@ -256,19 +258,19 @@ void moves_advance(struct state *state);
 
 /* ---- prefetch.c: `before` is the spec that the child's node runs, `after` its new one */
 #define REASON_UPDATED "its spec has changed"
-/* Begins a prefetch if the child runs and gets other artifacts, or is a job at work that gets
- * another program; otherwise ends the one it has. */
+/* Begins a prefetch if the child is running and gets different artifacts, or is a running job that
+ * gets a different program. Otherwise ends any prefetch in progress. */
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after);
 bool prefetch_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
 void prefetch_apply_status(struct state *state, struct child_record *next,
                            const Brood__ChildStatus *status);
 bool prefetch_has_failed(const struct child_record *child);
-/* Has the node try again now. */
+/* Makes the node retry now. */
 void prefetch_retry(struct state *state, const struct child_record *child);
 /* The reason to show during a prefetch. For g_free. */
 char *prefetch_reason(const struct child_record *child);
-/* If `before` has run well, its node is to keep its files for a return to it. */
+/* If `before` ran well, makes its node keep its files for a rollback. */
 void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before);
 
 /* ---- blobs.c */
@@ -280,11 +282,11 @@ void apply_put_blob(struct state *state, const Brood__PutBlob *command,
                     struct apply_result *result);
 void apply_delete_blob(struct state *state, const Brood__DeleteBlob *command,
                        struct apply_result *result);
-/* The cluster has each blob that the spec names. `field` is to blame; NULL: the artifact is. */
+/* Checks that every blob in the spec exists. The fault names `field`, or the artifact if NULL. */
 bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
                        struct fault *fault);
 
-/* ---- overlap.c: children that may live twice */
+/* ---- overlap.c: children that may run twice */
 /* Records that the child's process may still run on the lost node. */
 void overlap_begin(struct state *state, struct child_record *next, const char *node);
 /* Ends all overlaps on the node, except those among the `count` entries of `live`. */
@@ -327,14 +329,14 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
                      struct apply_result *result);
 void apply_settle_era(struct state *state, const Brood__SettleEra *command,
                       struct apply_result *result);
-/* An agent may have heard of a later revision than was thought possible. */
+/* Raises the revision if an agent has seen a later one than the recovery estimated. */
 void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration);
-/* The first registration of a node in this era: what is assigned to it and does not live there is
- * released. */
+/* Handles a node's first registration in this era: releases the children that are assigned to the
+ * node but do not run there. */
 void era_reconcile_children(struct state *state, const char *node,
                             const Brood__AgentRegistration *registration);
-/* What the node has to kill must be dead before it is started anywhere. Without `may_add`, only
- * those that are strays already. */
+/* Records the processes that the node must kill before their children may start anywhere. Without
+ * `may_add`, keeps only those that are already strays. */
 void era_record_strays(struct state *state, const char *node,
                        const Brood__AgentRegistration *registration,
                        const Brood__AgentRegistered *response, bool may_add);
@@ -347,13 +349,13 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
 /* Ends an assignment whose processes are gone. What happens next depends on why. */
 enum release_reason {
     RELEASE_ENDED,     /* the agent reported it, in `status` */
-    RELEASE_NODE_LOST, /* the lease is over */
+    RELEASE_NODE_LOST, /* the lease has expired */
     RELEASE_NODE_GONE, /* its node rebooted, left, or was confirmed dead */
     RELEASE_NOT_FOUND, /* after a recovery, its agent does not have it */
 };
 void child_release(struct state *state, const struct child_record *child, enum release_reason why,
                    const Brood__ChildStatus *status);
-/* The same for all of a node's children; those that are held there only with `held_too`. */
+/* The same for all of a node's children. Held children are released only with `held_too`. */
 void node_release_children(struct state *state, const char *node, enum release_reason why,
                            bool held_too);
 
@@ -392,7 +394,7 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
                         struct apply_result *result);
 void apply_revoke_token(struct state *state, const Brood__RevokeToken *command,
                         struct apply_result *result);
-/* The node is being removed. That it was once revoked is kept. */
+/* Called when the node is removed. The record of an earlier revocation is kept. */
 void node_remove_token(struct state *state, const char *node);
 
 /* ---- groups.c */
@@ -412,7 +414,7 @@ void apply_delete_name(struct state *state, const Brood__DeleteName *command,
                        struct apply_result *result);
 void apply_expire_names(struct state *state, const Brood__ExpireNames *command,
                         struct apply_result *result);
-/* May a child or a service be made under this name? Does not look at children. */
+/* Whether a child or service may be created with this name. Does not check existing children. */
 bool check_name_free(const struct state *state, const char *name, const char *field,
                      struct fault *fault);
 

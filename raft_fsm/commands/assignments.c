@@ -10,7 +10,7 @@
 
 /* A child whose local restart budget was spent waits before it is tried again, longer each time. */
 #define EXHAUSTED_WAIT_MS 2000
-/* After so long without another one, the next counts as the first. */
+/* After this time without exhausting the budget again, the delay is reset. */
 #define EXHAUSTED_FORGET_MS 600000
 
 /* A child that cannot start at all is retried sooner: what is missing may return at any time. */
@@ -44,11 +44,11 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     string_set(&next->rare->given_up, NULL);
 }
 
-/* What follows from a release beside the child's own new record. */
+/* The effects of a release other than the child's new record. */
 struct consequence {
     enum restart_limit limit;
     bool restart;     /* of its siblings, by its supervisor's strategy */
-    uint64_t wait_ms; /* before that */
+    uint64_t wait_ms; /* the delay before that restart */
     char *reason;     /* why all of them stop; NULL: they do not */
 };
 
@@ -89,7 +89,7 @@ static void release_to_restart(struct state *state, struct child_record *next, u
     next->rare->restart_at_ms = next->rare->not_before_ms;
 }
 
-/* The agent's own end of an assignment: it completed, failed, spent its budget or was fenced. */
+/* The agent ended the assignment: the child completed, failed, spent its budget or was fenced. */
 static void release_by_status(struct state *state, struct child_record *next,
                               const Brood__ChildStatus *status, uint32_t ends,
                               struct consequence *consequence)
@@ -447,8 +447,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     if (child == NULL || child->node == NULL || strcmp(child->node, node) != 0 ||
         child->epoch != status->epoch) {
         bool over = state_apply_stray_status(state, node, status);
-        return overlap_apply_response(state, node, status) ||
-               over; /* of an assignment that is over */
+        return overlap_apply_response(state, node, status) || over; /* the assignment has ended */
     }
     /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only
      * once. */
@@ -456,7 +455,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
         child_release(state, child, RELEASE_ENDED, status);
         return true;
     }
-    if (status->incarnation < child->incarnation) return false; /* older than what is known */
+    if (status->incarnation < child->incarnation) return false; /* a stale status */
     bool hands_over = handoff_has_changes(child, status);
     bool unchanged = is_unchanged(child, status);
     if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
@@ -486,7 +485,7 @@ static bool apply_status(struct state *state, const char *node, const Brood__Chi
     return true;
 }
 
-/* The node gets no more children, and its own leave discovery before the agent signals them. */
+/* The node gets no new children, and its children leave discovery before the agent signals them. */
 static void node_begins_to_leave(struct state *state, const char *name)
 {
     struct node_record *next = node_copy(state_node(state, name));
@@ -498,7 +497,7 @@ static void node_begins_to_leave(struct state *state, const char *name)
 static void node_leaves(struct state *state, const char *name)
 {
     struct node_record *next = node_copy(state_node(state, name));
-    next->state = BROOD__NODE_STATE__NODE_LEFT; /* an operator's drain stays in force */
+    next->state = BROOD__NODE_STATE__NODE_LEFT; /* an operator's drain remains in effect */
     next->leaving = false;
     node_set_reason(next, "its agent was stopped");
     state_store_node(state, next, "state");
@@ -513,7 +512,7 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     if (!check_report(state, command, result)) return;
     struct node_slot *slot = state_node_slot(state, command->node);
     if (command->report->has_sequence) {
-        /* An overtaken report: the agent has repeated its content in a later one. */
+        /* An out-of-order report: the agent has repeated its content in a later one. */
         if (command->report->sequence <= slot->report_sequence) return;
         slot->report_sequence = command->report->sequence;
     }
@@ -554,7 +553,7 @@ static void assign(struct state *state, const struct child_record *child,
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
     string_set(&next->rare->handoff_error, NULL);
-    child_end_overlap(next, item->node); /* its agent kills the older one before */
+    child_end_overlap(next, item->node); /* its agent kills the older process first */
     child_settle(state, next);
     data_follow_assignment(state, next);
     state_store_child(state, next, "assigned");

@@ -1,4 +1,4 @@
-/* blobs.c — a blob is entered once the servers have its file, and stays while a spec names it. */
+/* blobs.c — a blob is recorded once the servers have its file, and kept while a spec uses it. */
 #include "raft_fsm/blobs.h"
 #include "base/message.h"
 #include "model/limits.h"
@@ -11,7 +11,7 @@ bool check_put_blob(const struct state *state, const Brood__PutBlob *command,
     if (!sha256_check(command->sha256, "/sha256", &result->fault)) return false;
     result->created = state_blob(state, command->sha256) == NULL;
     if (!result->created) return true;
-    /* It may have been this one, and then the servers are deleting the files that they promised. */
+    /* The removed blob may have been this one, in which case the servers are deleting its files. */
     if (command->asked_index < state->blobs->removed_index) {
         return fault_set(&result->fault, FAULT_UNAVAILABLE, "",
                          "blobs were removed while this one was copied: push it again");

@@ -95,7 +95,7 @@ void child_set_idle(struct child_record *next, Brood__ChildState idle)
     STRINGS_CLEAR(next->rare, tried_nodes);
 }
 
-/* Ready to be placed. */
+/* Makes the child ready to be placed. */
 static void child_make_pending(struct state *state, struct child_record *next)
 {
     child_set_idle(next, BROOD__CHILD_STATE__PENDING);
@@ -208,7 +208,7 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     return true;
 }
 
-/* `next` has its new spec. One from a deployment has yet to run well. */
+/* `next` has its new spec. A spec from a deployment is not yet known to run well. */
 static void begin_generation(const struct state *state, struct child_record *next,
                              struct history *history)
 {
@@ -226,12 +226,12 @@ static void begin_generation(const struct state *state, struct child_record *nex
     if (service != NULL) child_set_revision(next, service->revision);
 }
 
-/* Takes over `spec`. */
+/* Takes ownership of `spec`. */
 static void replace_spec(const struct state *state, struct child_record *next, struct spec *spec)
 {
     if (strcmp(next->spec->supervisor, spec->supervisor) != 0 ||
         next->spec->scheduled != spec->scheduled) {
-        next->rare->turn = TURN(NONE); /* it has no part in what its former siblings do */
+        next->rare->turn = TURN(NONE); /* it no longer restarts with its former siblings */
         next->rare->stopped_by_supervisor = false;
     }
     if (next->node != NULL && next->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
@@ -302,7 +302,8 @@ void child_create(struct state *state, const char *name, struct spec *spec,
         sibling_restart_admit(state, next);
 }
 
-/* A spec that is put by hand is taken on trust. But new secrets do not make a release good. */
+/* A spec that is written directly is assumed to be good. But a change of only the secrets does not
+ * mark a release as good. */
 static void update_lineage(const struct state *state, struct child_record *next,
                            const struct child_record *old)
 {
@@ -336,7 +337,7 @@ static void forget_failures(struct state *state, struct child_record *next, bool
 static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
                         bool restarts, bool changes_life)
 {
-    /* What has completed was another program. */
+    /* The completed run was of a different program. */
     if (restarts && next->desired == BROOD__DESIRED__DESIRED_STOPPED &&
         next->state == BROOD__CHILD_STATE__COMPLETED) {
         child_set_idle(next, BROOD__CHILD_STATE__STOPPED);
@@ -357,7 +358,7 @@ static void update_assigned(struct state *state, struct child_record *next,
         child_want_down(state, next, -1);
         return;
     }
-    next->assigned_generation = next->generation; /* the agent takes the new policies over */
+    next->assigned_generation = next->generation; /* the agent adopts the new policies */
     if (step->reloads) next->rare->reload_index = state->revision;
     if (step->moves) child_move_away(state, next, step->reason, -1, true);
 }
@@ -419,8 +420,8 @@ void child_change_spec(struct state *state, const struct child_record *child,
     arena_end(&arena);
 }
 
-/* New secrets do not end a rollout: its target gets them too. Returns the deployment, or 0 if the
- * new spec is no such case. */
+/* A change of secrets does not abort a rollout: its target gets them too. Returns the deployment,
+ * or 0 if this case does not apply. */
 static uint64_t amend_secrets(struct state *state, const struct child_record *old,
                               const struct spec *spec)
 {
@@ -658,7 +659,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     const char *node = command->node;
     bool is_there = node != NULL && g_strcmp0(node, old->node) == 0 && !old->want_down &&
                     !state_node(state, node)->draining;
-    /* One that runs on the target has found its data, so there is nothing else to accept. */
+    /* A child that runs on the target node has found its data, so no rebind is needed. */
     bool rebinds = command->rebind && child_binding(old) != NULL &&
                    !(is_there && old->state == BROOD__CHILD_STATE__RUNNING);
     if (next->rare->data != NULL) next->rare->data->rebind = rebinds;

@@ -56,7 +56,8 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     state->era.index = result->revision = state->revision;
     state->era.settling = true;
     state->era.tokens_confirmed = false;
-    state->forgotten_revision = state->revision; /* keys that were used since are not known */
+    /* Idempotency keys used after the copy are unknown. */
+    state->forgotten_revision = state->revision;
     g_tree_remove_all(state->strays);
     lease_terms_forget_deaths(state);
     note_era(state, "era_begun", "the state was recovered from an older copy");
@@ -108,7 +109,7 @@ static void resend_assignment(struct state *state, const struct child_record *ch
     state_store_child(state, next, NULL);
 }
 
-/* Placed again, unless it is one that is never started again. */
+/* The child is placed again, unless its policy forbids a second start. */
 static void release_missing(struct state *state, const struct child_record *child)
 {
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
@@ -162,7 +163,7 @@ void era_record_strays(struct state *state, const char *node,
 void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration)
 {
     uint64_t newest = registration->past != NULL ? registration->past->newest_index : 0;
-    /* The lost history went on after this agent last heard of it, so the margin is needed again. */
+    /* The lost history continued after this agent's last contact, so the margin is needed again. */
     if (state->era.number > 1 && newest >= state->revision && newest < LIMIT_REVISION)
         state->revision = MIN(newest + LIMIT_ERA_BURST, LIMIT_REVISION);
 }

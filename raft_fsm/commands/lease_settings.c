@@ -40,7 +40,7 @@ static void add_event(struct state *state, const char *type, const char *name, c
 
 static void set_duration(struct state *state, int64_t *setting, int64_t value, const char *name)
 {
-    /* The settings with which the first leader names the cluster are not a change. */
+    /* The initial settings, which the first leader stores with the cluster id, are not a change. */
     if (value != *setting && state->cluster_id[0] != '\0') {
         g_autofree char *reason = g_strdup_printf(
             "changed from %" G_GINT64_FORMAT " to %" G_GINT64_FORMAT, *setting, value);
@@ -94,8 +94,7 @@ void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *regi
     if (!state->era.settling || terms == NULL || terms->version <= state->terms->version ||
         terms->version > LIMIT_REVISION || !lease_terms_check(terms, "", &fault))
         return;
-    /* The durations of new grants stay those of the state: an agent can only make it wait longer.
-     */
+    /* New grants keep the durations in the state: an agent can only lengthen the wait. */
     Brood__LeaseTerms merged = *state->terms;
     Brood__LeaseDurations longest = *merged.longest;
     longest.lease_ms = MAX(longest.lease_ms, terms->longest->lease_ms);

@@ -11,7 +11,7 @@
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
-/* A manifest while it is checked. */
+/* The context for checking a manifest. */
 struct checking {
     const struct state *state;
     const Brood__ApplyManifest *command;
@@ -32,7 +32,7 @@ static int32_t count_of(const struct checking *checking, const char *name)
 
 /* ------------------------------------------------------------------ entries */
 
-/* Two manifests that name the same thing would take it from each other in turn, and prune it. */
+/* Otherwise two manifests with the same name in them would keep taking it over and pruning it. */
 static bool check_owner(const struct checking *checking, const char *name, const struct spec *old,
                         const Brood__ChildSpec *spec)
 {
@@ -217,7 +217,7 @@ static bool is_stopped(const struct state *state, const char *name)
     return children->len > 0;
 }
 
-/* The rollout would only wait for its deadline. */
+/* Rejects an entry that follows a stopped one: the rollout would wait until its deadline. */
 static bool check_predecessors(const struct checking *checking)
 {
     for (size_t i = 0; i < checking->command->n_children; i++) {
@@ -252,7 +252,7 @@ static bool may_prune(const Brood__ApplyManifest *command, const struct spec *sp
     return release->owner != NULL;
 }
 
-/* What the manifest omits is deleted with `prune`, and otherwise reported. False: enough are. */
+/* An omitted object is deleted with `prune`, and otherwise reported. Returns false at the limit. */
 static bool note_omitted(struct checking *checking, const char *name, const struct spec *spec)
 {
     struct apply_result *result = checking->result;
@@ -356,7 +356,7 @@ static Brood__PutSupervisor supervisor_to_put(const struct state *state,
     return put;
 }
 
-/* Against the settings that the supervisor has once the manifest is applied. */
+/* Checks against the settings that the supervisor will have once the manifest is applied. */
 static bool check_room(const struct state *state, const Brood__ApplyManifest *command,
                        const char *supervisor, size_t joining, size_t pruned, struct fault *fault)
 {
@@ -514,7 +514,7 @@ static void sum_message(GChecksum *sum, const ProtobufCMessage *message)
     g_checksum_update(sum, packed, (gssize)size);
 }
 
-/* Without the values of secrets: a reviewer does not see them, and the id would let one test
+/* Omits the values of secrets: a reviewer cannot see them, and the id could be used to test
  * guesses. */
 static void sum_spec(GChecksum *sum, const Brood__ChildSpec *spec)
 {
@@ -525,7 +525,7 @@ static void sum_spec(GChecksum *sum, const Brood__ChildSpec *spec)
         sum_text(sum, spec->secrets[i]->key);
 }
 
-/* What the step finds in place. */
+/* Adds the existing object that the step would change. */
 static void sum_step(GChecksum *sum, const struct state *state, const Brood__PlanStep *step)
 {
     struct workload old;
@@ -542,8 +542,8 @@ static void sum_step(GChecksum *sum, const struct state *state, const Brood__Pla
     sum_number(sum, old.service != NULL ? (uint64_t)old.service->count : 0);
 }
 
-/* Covers what the manifest asks for, and what it would replace. It covers nothing else, so another
- * team's release does not void it. */
+/* The id covers what the manifest requests and what it would replace. It covers nothing else, so
+ * another team's release does not invalidate it. */
 static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest *command,
                            const struct apply_result *result)
 {
@@ -644,7 +644,7 @@ static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *
     apply_result_clear(&inner);
 }
 
-/* Without `update`, the children that are no replicas change exactly as the plan says. */
+/* Without `update`, the children that are not replicas change exactly as planned. */
 static void change_children(struct state *state, const Brood__ApplyManifest *command,
                             const struct apply_result *result)
 {

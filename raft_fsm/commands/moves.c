@@ -1,6 +1,6 @@
 /* moves.c — drains and moves under the availability budget. A replica that may not be stopped yet
- * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. So
- * does a job on a draining node, until it has finished. */
+ * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. A job
+ * on a draining node waits in the same way until it has finished. */
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/runs.h"
@@ -40,9 +40,9 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
                            child->rare->move_waits_for, child->spec->service);
 }
 
-/* Sets `*peer` to the one to wait for. It is NULL for a job, and for a replica on a silent node,
- * which may well be serving: otherwise all replicas there would stop together when the node is
- * heard again. */
+/* Sets `*peer` to the peer to wait for. It is NULL for a job, and for a replica on a silent node.
+ * Such a replica may still be serving, and if it did not wait, all replicas on the node would stop
+ * together when the node reconnects. */
 static bool must_wait(struct budget *budget, const struct child_record *child, const char **peer)
 {
     uint32_t limit = budget_limit(budget->state, child);
@@ -60,7 +60,7 @@ static void wait_for_peer(const struct state *state, struct child_record *next, 
     child_settle(state, next);
 }
 
-/* `reason` NULL: the usual one. */
+/* A NULL `reason` selects the default reason. */
 static void begin_move(struct state *state, struct child_record *next, const char *reason)
 {
     const struct node_record *node = state_node(state, next->node);
@@ -77,7 +77,7 @@ void child_request_move(struct state *state, const struct child_record *old,
 {
     struct budget budget;
     const char *peer;
-    if (old->rare->handoff_index != 0) return; /* it is on its way already */
+    if (old->rare->handoff_index != 0) return; /* it is already moving */
     budget_open(&budget, state, NULL, NULL);
     if (must_wait(&budget, old, &peer)) wait_for_peer(state, next, peer);
     else begin_move(state, next, NULL);

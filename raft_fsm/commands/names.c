@@ -1,5 +1,5 @@
-/* names.c — names for things that brood does not run: registered, refreshed, given up,
- * expired. */
+/* names.c — registers, refreshes, deletes and expires names of processes that brood does not
+ * run. */
 #include "base/message.h"
 #include "model/limits.h"
 #include "model/spec/spec.h"

@@ -147,8 +147,8 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
     return response;
 }
 
-/* Processes that the end of the lease did not kill: promise 1 is broken for these, by the
- * kernel. */
+/* Records processes that survived the lease because the kernel cannot kill them. Promise 1 does not
+ * hold for them. */
 static void note_unkillable(struct state *state, const Brood__RegisterNode *command,
                             struct node_record *next)
 {
@@ -164,7 +164,7 @@ static void note_unkillable(struct state *state, const Brood__RegisterNode *comm
     }
 }
 
-/* On an open server there is nobody to distrust: any caller could also act as an admin. */
+/* On an unsecured server, distrust is pointless: any caller could also act as an admin. */
 static bool caller_has_credentials(const struct state *state)
 {
     const Brood__Caller *caller = state->caller;
@@ -188,7 +188,7 @@ static void reject_claims(struct state *state, const struct node_record *old,
                     BROOD__NODE_STATE__NODE_READY, -1, REASON_CLAIMS);
 }
 
-/* After a downgrade, the agent would start them again without what it does not know. */
+/* After a downgrade, the agent would restart these children without the fields that it lacks. */
 static void stop_newer_children(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
@@ -237,8 +237,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (!check_register_node(state, command, result)) return;
     const struct node_record *old = state_node(state, command->name);
     bool awaited = old != NULL && state_node_is_awaited(state, old);
-    /* A node may have been stolen since it joined. So it chooses its labels once, and is believed
-     * about the lost history once after each recovery. */
+    /* A node may have been compromised since it joined. So it may choose its labels only once, and
+     * its report of the lost history is trusted only once after each recovery. */
     bool distrusted = old != NULL && caller_has_credentials(state);
     bool trusts_past = !distrusted || awaited;
     if (trusts_past) {
@@ -368,7 +368,7 @@ static void node_lose(struct state *state, const Brood__NodeChange *command,
     node_release_children(state, command->name, RELEASE_NODE_LOST, false);
 }
 
-/* A flapping node gets the rebalance that was left out when it joined. */
+/* A flapping node gets the rebalance that was skipped when it joined. */
 static void end_flapping(struct state *state, struct node_record *next)
 {
     if (node_is_flapping(next) && !node_is_gone(next)) rebalance_on_join(state);

@@ -1,7 +1,7 @@
-/* prefetch.c — a child whose new spec has other artifacts is stopped only once its node has them.
- * Until then its assignment stays that of the outgoing generation, so a fetch that is slow or fails
- * takes nothing away, and a return to that generation restarts nothing. A job keeps its outgoing
- * generation in the same way, but until its run has ended. */
+/* prefetch.c — a child whose new spec has different artifacts is stopped only once its node has
+ * them. Until then the outgoing generation remains assigned, so a slow or failed fetch causes no
+ * outage, and a rollback to that generation restarts nothing. A job keeps its outgoing generation
+ * in the same way, but until its run has ended. */
 #include "model/limits.h"
 #include "model/spec/artifact.h"
 #include "model/spec/spec_diff.h"
@@ -30,7 +30,8 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
     g_autofree char *has = folder_of(before);
     g_autofree char *needs = folder_of(after);
     child_set_prefetch(next, needs != NULL && g_strcmp0(has, needs) != 0 ? &prefetch : NULL);
-    next->has_run = next->has_run || next->pid != 0; /* in case it returns to what runs */
+    /* In case it is rolled back to the running spec. */
+    next->has_run = next->has_run || next->pid != 0;
     child_settle(state, next);
 }
 
@@ -43,9 +44,9 @@ bool prefetch_has_changes(const struct child_record *child, const Brood__ChildSt
             g_strcmp0(status->fetch_trouble, prefetch->error) != 0);
 }
 
-/* What a rollout has left unfinished waits for the next deployment: nothing paces it meanwhile, and
- * a source that comes back would restart all replicas at once. A deployment that is no longer kept
- * may have been a rollout. */
+/* A prefetch that a rollout left unfinished waits for the next deployment. Nothing paces it
+ * meanwhile, so all replicas would restart at once when the source becomes available again. A
+ * deployment that is no longer stored may have been a rollout. */
 static bool waits_for_rollout(const struct state *state, const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);

@@ -18,7 +18,7 @@ void rebalance_on_leave(struct state *state)
     state->outage_ms = state->at_ms;
 }
 
-/* The first node that comes back is given everything; the others get their share when they come. */
+/* The first node to return receives all children; the others get their share when they return. */
 void rebalance_on_join(struct state *state)
 {
     if (state->rebalance == BROOD__REBALANCE_POLICY__ON_JOIN) start(state, "a node has joined");

@@ -62,7 +62,7 @@ static uint64_t reset_after_ms(const struct spec *spec)
 uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
                          const Brood__ChildStatus *status)
 {
-    /* The program that has ended was replaced: its ends say nothing of the next one. */
+    /* The program that exited has been replaced, so its exits do not count against the new one. */
     if (old->assigned_generation != old->generation) return 0;
     uint32_t reported = reported_ends(status);
     uint32_t added = reported > next->rare->ends ? reported - next->rare->ends : 0;
@@ -126,7 +126,7 @@ uint64_t child_min_wait_ms(const struct child_record *child)
 
 /* ------------------------------------------------------------------ limits */
 
-/* How it ended last, as far as that is known. */
+/* Describes the child's last exit, as far as it is known. */
 static char *last_end(const struct child_record *child)
 {
     if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE &&

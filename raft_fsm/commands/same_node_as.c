@@ -8,7 +8,7 @@ static const char *target_of(const Brood__ChildSpec *spec)
     return spec->placement != NULL ? spec->placement->same_node_as : NULL;
 }
 
-/* What the child of that name follows once the specs are `written`. */
+/* The same_node_as target of that child once the specs in `written` are stored. */
 static const char *next_link(const struct state *state, GHashTable *written, const char *name)
 {
     const struct child_record *child = state_child(state, name);

@@ -9,7 +9,8 @@
 #include "raft_fsm/sealed_secrets.h"
 #include <string.h>
 
-/* Whoever may write `requested` could also have written `other`, which has the same name. */
+/* Whether every token that may write `requested` may also write `other`, which has the same
+ * name. */
 static bool is_within_scope(const Brood__ChildSpec *requested, const struct spec *other)
 {
     for (size_t i = 0; i < requested->n_groups; i++)
@@ -17,8 +18,8 @@ static bool is_within_scope(const Brood__ChildSpec *requested, const struct spec
     return strcmp(requested->supervisor, other->supervisor) == 0;
 }
 
-/* The spec whose secrets a write keeps; NULL for a new name. During a rollout that is the one on
- * its way. A child that becomes a service keeps its secrets, and so does the reverse. */
+/* The spec whose secrets a write keeps; NULL for a new name. During a rollout it is the rollout's
+ * target. A child that becomes a service keeps its secrets, and vice versa. */
 static const struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *requested)
 {
     const struct change *change = state_change(state, requested->name);
@@ -56,12 +57,12 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
     size_t count;
     Brood__ChildSpec **requested = secrets_specs_of(command, &count);
     if (!state_check_sealed(state, command, fault)) return false;
-    /* This one has no whole spec, and merges its secrets itself. */
+    /* A service request has no complete spec, and merges its secrets itself. */
     if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) return true;
     if (!touches_secrets(state, requested, count)) return true;
     message_autofree Brood__Command *copy = message_copy(&command->base);
     Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
-    /* Only a token that could have the child print its secrets may test a guess. */
+    /* Only a token that could make the child print its secrets may test a guess. */
     bool compares = !access_is_preview(state, command);
     for (size_t i = 0; i < count; i++) {
         const struct spec *stored = stored_spec(state, specs[i]);

@@ -62,7 +62,7 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
     return check_not_managed(child, plan->field, fault);
 }
 
-/* For a change that leaves no replica which should run. Only a count of 0 is meant to do that. */
+/* Checks a change that leaves no replica that should run. Only a count of 0 is meant to do that. */
 static bool check_none_serves(const struct state *state, const struct spec *spec,
                               const struct replica_plan *plan, struct fault *fault)
 {
@@ -195,7 +195,7 @@ static bool plan_deployment(const struct state *state, const struct service_reco
     Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
     if (service->update != NULL) update = *service->update;
     else MESSAGE_SET(&update, stable_ms, plain_update_policy().stable_ms);
-    /* A count is not taken back because a replica is slow to find a node. */
+    /* Do not roll back a count just because a replica is slow to find a node. */
     if (kind == DEPLOYMENT_KIND(SCALE)) MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
     struct deployment *draft = intent->draft =
         deployment_draft(state, kind, &update, command->pace);
@@ -323,7 +323,7 @@ static bool plan_secrets(const struct state *state, const struct service_record 
     intent->count = service->count;
     if (intent->target == NULL) return false;
     if (spec_equal(intent->target, service->spec)) return true;
-    /* One that is not gradual would restart all replicas at once. */
+    /* A deployment that is not gradual would restart all replicas at once. */
     if (change != NULL && change->deployment->gradual &&
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(RESTART)) {

@@ -1,6 +1,6 @@
-/* sibling_order.c — gives the children of a manifest its order, where their supervisor has one.
- * They permute the places that they have among their siblings, so children of others keep theirs.
- */
+/* sibling_order.c — orders the children of a manifest as it lists them, if their supervisor is
+ * ordered. They only exchange positions among themselves, so other siblings keep their
+ * positions. */
 #include "raft_fsm/commands/apply_internal.h"
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* spec_change.c — decides what a new spec does to its child. A dry run shows this plan and the real
- * command follows it, so the two cannot differ. */
+/* spec_change.c — plans the effects of a new spec on its child. A dry run shows this plan and the
+ * real command follows it, so the two cannot differ. */
 #include "base/compare.h"
 #include "base/message.h"
 #include "model/limits.h"
@@ -14,7 +14,7 @@
  * limit stay where they are, and are shown as misplaced. */
 #define COMPARISONS_MAX 50000
 
-/* A child that is put, and where it is or will be. */
+/* A child that is being written, and its current or planned node. */
 struct put {
     const struct child_record *old; /* NULL: it is new */
     const Brood__ChildSpec *spec;
@@ -38,7 +38,7 @@ static void puts_clear(struct puts *puts)
 
 /* ------------------------------------------------------------------ processes */
 
-/* Has it ended, and would a child with that policy stay so? */
+/* Whether the child has ended, and would not be restarted under that policy. */
 static bool has_done_its_work(const struct child_record *child, Brood__RestartPolicy restart)
 {
     return (child->state == BROOD__CHILD_STATE__COMPLETED &&

@@ -1,4 +1,4 @@
-/* tokens.c — tokens are made and revoked; a join token is exchanged for its node's. */
+/* tokens.c — creates and revokes tokens, and exchanges a join token for a node token. */
 #include "raft_fsm/tokens.h"
 #include "base/message.h"
 #include "model/limits.h"
@@ -24,8 +24,8 @@ static size_t token_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->tokens->by_id);
 }
 
-/* Expired tokens stay until their room is needed: their holders learn why they are refused, and
- * a leader whose clock is ahead destroys nothing. */
+/* Expired tokens are kept until the space is needed, so that their holders learn why they are
+ * rejected, and a leader whose clock is ahead deletes nothing. */
 static const struct token_record *longest_expired(const struct state *state)
 {
     const struct token_record *found = NULL;
@@ -57,7 +57,7 @@ bool check_create_token(const struct state *state, const Brood__CreateToken *com
            too_many(&result->fault);
 }
 
-/* Times come from stamp_ms, because at_ms never returns from a clock that was once ahead. */
+/* Times come from stamp_ms, because at_ms never goes back after a clock was once ahead. */
 static void set_expiry(const struct state *state, const Brood__TokenRequest *requested,
                        const Brood__Token *maker, Brood__Token *token)
 {
@@ -67,7 +67,7 @@ static void set_expiry(const struct state *state, const Brood__TokenRequest *req
         MESSAGE_SET(token, expires_at, state->stamp_ms + (uint64_t)requested->ttl_ms);
     else if (requested->kind == BROOD__TOKEN__KIND__JOIN)
         MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_JOIN_DEFAULT_MS);
-    /* An admin cannot extend its own time. */
+    /* An admin token cannot create a token that outlives it. */
     if (maker == NULL || !maker->has_expires_at) return;
     if (!token->has_expires_at || token->expires_at > maker->expires_at)
         MESSAGE_SET(token, expires_at, maker->expires_at);
@@ -120,11 +120,12 @@ bool check_revoke_token(const struct state *state, const Brood__RevokeToken *com
     if (state_token(state, command->id) != NULL) return true;
     if (node_of(command->id) == NULL)
         return fault_set(&result->fault, FAULT_NOT_FOUND, "", "token not found");
-    /* A node with a certificate has no record yet, and a full table must not protect it. */
+    /* A node with a certificate has no record yet, and a full table must not prevent its
+     * revocation. */
     return token_count(state) < LIMIT_TOKENS + LIMIT_NODES || too_many(&result->fault);
 }
 
-/* Its lease cannot be renewed any more, so it is lost in the usual way, and as safely. */
+/* The node can no longer renew its lease, so it becomes lost in the usual, safe way. */
 static void revoke_node(struct state *state, char *id, const char *name)
 {
     for (const struct token_record *record = state_token_after(state, NULL), *next; record != NULL;

@@ -1,5 +1,5 @@
-/* deploy.c — begins deployments: makes that of a manifest, or finds that it has one already, and
- * supersedes those that are in the way. */
+/* deploy.c — begins deployments: creates the deployment of a manifest or finds an existing one, and
+ * supersedes conflicting deployments. */
 #include "base/hash.h"
 #include "base/message.h"
 #include "model/limits.h"
@@ -8,8 +8,8 @@
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>
 
-/* How a manifest without `update` is watched. Its children start together, and one may crash until
- * another is there. */
+/* How long a manifest without `update` is watched. Its children start together, and one may crash
+ * until another is running. */
 #define PLAIN_STABLE_MS 2000
 #define PLAIN_MAX_FAILURES 3
 
@@ -157,7 +157,7 @@ static void inherit_surge_replicas(struct state *state, struct deployment *draft
 
 /* ---------------------------------------------------------------- beginning */
 
-/* With `release` NULL the service keeps its policy, or gets back the one that it had. */
+/* If `release` is NULL, the service keeps its policy, or its previous policy is restored. */
 static void put_service(struct state *state, const struct change *change,
                         const Brood__Release *release)
 {
@@ -228,7 +228,7 @@ uint64_t deployment_begin(struct state *state, struct deployment *draft)
 
 /* ---------------------------------------------------------------- manifests */
 
-/* Of what the manifest requests besides its children, regardless of caller and message. */
+/* A hash of what the manifest requests besides its children, excluding caller and message. */
 static uint64_t digest_of(const Brood__ApplyManifest *command)
 {
     Brood__ApplyManifest bare = *command;
@@ -265,7 +265,7 @@ static struct deployment *draft_of(const struct state *state, const Brood__Apply
     return draft;
 }
 
-/* A new reference; the stored spec if that is equal, so that all who run it share one. */
+/* Returns a new reference. An equal stored spec is reused, so that all its children share it. */
 static struct spec *target_of(const struct state *state, const Brood__ChildSpec *message,
                               bool is_unchanged)
 {
@@ -328,12 +328,12 @@ static bool find_digest(const struct deployment *deployment, void *data)
     return search->found == NULL;
 }
 
-/* Will `earlier`, of the same manifest, do all that `wanted` would, or has it? */
+/* Whether `earlier`, a deployment of the same manifest, does or did all that `wanted` would do. */
 static bool covers(const struct state *state, const struct deployment *earlier,
                    const struct deployment *wanted)
 {
     const Brood__Deployment *head = earlier->head;
-    /* Without changes it may be visible to its maker alone. */
+    /* A deployment without changes may be visible only to its creator. */
     if (earlier->change_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
         return false;
     if (!deployment_is_active(earlier)) {
@@ -383,7 +383,7 @@ void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *com
         state_each_active_deployment(state, find_rival, &(struct rivals){command, draft, rivals});
     struct search search = {.digest = draft->digest};
     state_each_deployment(state, UINT64_MAX, find_digest, &search);
-    /* Also the names that it leaves as they are: another release may be about to change them. */
+    /* Include the unchanged names too: another release may be about to change them. */
     for (size_t i = 0; i < command->n_children; i++) {
         const struct deployment *holder = holder_of(state, command->children[i]->name);
         if (holder != NULL && holder != search.found &&

@@ -19,7 +19,7 @@ bool check_pace(const Brood__Pace *pace, struct fault *fault)
     return true;
 }
 
-/* The active deployment that is taking this ended one back, or NULL. */
+/* The active deployment that is rolling back this ended one, or NULL. */
 static const struct deployment *rollback_under_way(const struct state *state,
                                                    const struct deployment *ended)
 {
@@ -32,7 +32,7 @@ static const struct deployment *rollback_under_way(const struct state *state,
     return NULL;
 }
 
-/* "It is rolled back" is not true while its specs run again. */
+/* A deployment cannot be reported as rolled back while its specs are running again. */
 static bool check_still_undone(const struct state *state, const struct deployment *undone,
                                struct fault *fault)
 {
@@ -131,7 +131,7 @@ bool check_deployment_request(const struct state *state, const Brood__Deployment
     return is_valid;
 }
 
-/* What has failed is tried again, and what was skipped because of that. */
+/* Retries the failed steps, and the steps that were skipped because of them. */
 static void resume(struct state *state, struct deployment *deployment)
 {
     Brood__Deployment *head = deployment->head;
@@ -172,7 +172,7 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
         deployment_edit(state, state_deployment(state, result->deployment));
     switch (command->kind) {
     case REQUEST(PAUSE):
-        /* Only a request ends this pause, and brings its own token. */
+        /* Only a request can end this pause, and that request supplies its own token. */
         g_clear_pointer(&deployment->token, g_free);
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), "it was paused on request");
         break;

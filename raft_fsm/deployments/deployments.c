@@ -288,7 +288,7 @@ void deployments_free(struct deployments *deployments)
     g_free(deployments);
 }
 
-/* Of the parts that do not change after its end. */
+/* The size of the parts that do not change after the deployment has ended. */
 static size_t ended_bytes(const struct deployment *deployment)
 {
     size_t bytes = (1 + deployment->head->n_failing) * LIMIT_TEXT_BYTES;
@@ -552,7 +552,7 @@ static uint32_t new_failures(const struct child_record *old, const struct child_
                                               : next->rare->streak > old->rare->streak;
 }
 
-/* Whoever stops a child that is on trial does not want the next one to get the same release. */
+/* A user who stops a child that is still being evaluated does not want the rollout to continue. */
 static bool cuts_trial_short(const struct step *step, const struct child_record *old,
                              const struct child_record *next)
 {

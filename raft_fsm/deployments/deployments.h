@@ -52,8 +52,9 @@ struct change {
     uint64_t revision_before;           /* the generation that `before` was */
     uint64_t returns_to;                /* not 0: `target` is a return to this generation */
     size_t first_step, step_count;      /* its part of the deployment's steps */
-    bool adopts;          /* other children that have its replicas' names become replicas */
-    bool was_stopped;     /* so is the service that it becomes, or what a rollback creates */
+    bool adopts; /* other children that have its replicas' names become replicas */
+    /* It was stopped, so the service that it becomes, or what a rollback creates, is too. */
+    bool was_stopped;
     bool has_no_fallback; /* it has failed with the very spec that a rollback returns to */
 };
 
@@ -70,13 +71,13 @@ struct deployment {
     Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
     uint64_t digest; /* of its manifest */
-    char *token;     /* the id of the token that began it or last set it going; or NULL */
-    uint64_t progress_index; /* from when its deadline counts */
+    char *token;     /* the id of the token that began or last resumed it; or NULL */
+    uint64_t progress_index; /* the revision from which its deadline counts */
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
     bool gradual; /* false for an apply that changes everything at once, and for its rollback */
-    bool changed; /* visibly, in the command under way */
+    bool changed; /* visibly, by the current command */
 };
 
 /* What the step gives to its child; NULL if it deletes it. Borrowed. */
@@ -87,12 +88,13 @@ const char *step_service(const struct step *step);
  * processes of earlier specs are using their time to stop. Cost: O(steps). */
 uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment);
 bool deployment_is_active(const struct deployment *deployment);
-/* Is it a rollback, of itself or of another one? */
+/* Whether the deployment is a rollback, of itself or of another deployment. */
 bool deployment_is_rollback(const struct deployment *deployment);
-/* Has the token that it acts for been revoked, or expired by `at_ms` (since 1970)? */
+/* Whether the deployment's token has been revoked, or has expired by `at_ms` (since 1970). */
 bool deployment_token_has_ended(const struct state *state, const struct deployment *deployment,
                                 uint64_t at_ms);
-/* "d-17", for g_free; and back, or 0 if it is no id. */
+/* Formats an id such as "d-17", for g_free. deployment_number parses one, and returns 0 if
+ * invalid. */
 char *deployment_id(uint64_t number);
 uint64_t deployment_number(const char *id);
 /* The name that its surge replica has, if it has one. For g_free. */

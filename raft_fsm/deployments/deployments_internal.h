@@ -9,8 +9,8 @@
 struct deployments {
     GTree *all; /* owns them */
     GTree *active, *blocked;
-    GTree *ended;   /* this one by the time of their end */
-    GTree *touched; /* those that the command under way may have allowed to advance */
+    GTree *ended;   /* ordered by end time instead */
+    GTree *touched; /* those that the current command may have allowed to advance */
     /* Of active ones, hashed by name; the iteration order is never used. */
     GHashTable *changes, *steps;
     size_t gradual; /* active ones */
@@ -22,33 +22,33 @@ void deployments_free(struct deployments *deployments);
 
 /* A deployment that is not stored yet is a *draft*. This one takes ownership of `head`. */
 struct deployment *deployment_new(Brood__Deployment *head);
-/* Appends a copy of `change` to a draft, with its own name, messages and references. Pointers to
- * its other changes are void. */
+/* Appends a copy of `change` to a draft, with its own name, messages and references. Invalidates
+ * pointers to the draft's other changes. */
 struct change *deployment_add_change(struct deployment *deployment, const struct change *change);
 /* Undoes the last call of deployment_add_change, for a change without steps. */
 void deployment_drop_change(struct deployment *deployment);
-/* Appends a copy of `step` to the steps of a change, which must be the last ones. Pointers to other
- * steps are void. */
+/* Appends a copy of `step` to the steps of a change, which must be the deployment's last steps.
+ * Invalidates pointers to other steps. */
 struct step *change_add_step(struct change *change, const struct step *step);
 struct step *change_step(const struct change *change, size_t position);
 struct deployment *deployment_ref(const struct deployment *deployment);
 /* Accepts NULL. */
 void deployment_unref(struct deployment *deployment);
 
-/* Takes ownership of a draft; pointers to its changes and steps are void. If it is active, none of
- * its names may have a change or a step yet. */
+/* Takes ownership of a draft, and invalidates pointers to its changes and steps. If it is active,
+ * none of its names may have a change or a step yet. */
 void state_load_deployment(struct state *state, struct deployment *deployment);
 /* Between these two calls a stored deployment is like a draft: its changes' specs and its steps may
  * be replaced, and state_change and state_step do not find them. */
 void deployment_detach(struct state *state, struct deployment *deployment);
 void deployment_attach(struct state *state, struct deployment *deployment);
-/* Returns the stored deployment for changing; pointers to it, its changes and its steps from before
- * are void. An active one is advanced after the command. */
+/* Returns the stored deployment for editing. Invalidates earlier pointers to it, its changes and
+ * its steps. An active deployment is advanced after the command. */
 struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
 /* The same for one of its changes or steps. */
 struct change *change_edit(struct state *state, const struct change *change);
 struct step *step_edit(struct state *state, const struct step *step);
-/* For a step of a stored deployment: they keep its counts and its range of touched steps. */
+/* For a step of a stored deployment. These maintain its counts and its range of touched steps. */
 void step_set_state(struct step *step, Brood__DeploymentStep__State next);
 void step_touch(struct step *step);
 /* Stamps modify_index and adds an event. */
@@ -58,23 +58,23 @@ void deployment_enter(struct state *state, struct deployment *deployment,
                       Brood__Deployment__State next, const char *reason);
 void deployment_set_blocked(struct state *state, struct deployment *deployment,
                             uint64_t blocked_by);
-/* Forgets the ended ones that exceed the limits. */
+/* Deletes the ended deployments that exceed the limits. */
 void deployments_trim(struct state *state);
 
-/* Is its target a job without a schedule, which is there to complete? */
+/* Whether the target is a job without a schedule, which is expected to complete. */
 bool change_is_job(const struct change *change);
-/* A job is not rolled back, which would run the former one again. The exception is one that had a
- * schedule: the return to that runs nothing. */
+/* A job is not rolled back, because that would run the previous job again. The exception is a job
+ * that had a schedule, because restoring a schedule runs nothing. */
 bool change_is_irreversible(const struct change *change);
 /* Does an apply need `child` to complete, although it is stopped? */
 bool change_has_stopped_job(const struct change *change, const struct child_record *child);
-/* Is it a server that has exited with success before its spec had run well? A port or a readiness
- * check tells a transient server from a job. */
+/* Whether the child is a server process that exited successfully before its spec had run well. A
+ * port or a readiness check distinguishes a transient server from a job. */
 bool child_has_quit(const struct state *state, const struct child_record *child);
 /* Before a child's record is replaced; one of the two is NULL if it is created or removed. */
 void deployments_note_child(struct state *state, const struct child_record *old,
                             const struct child_record *next);
-/* Has the active deployment of a service aborted, unless that is the one that is acting. */
+/* Aborts the active deployment of a service, unless that deployment is making the write. */
 void deployments_note_write(struct state *state, const char *service);
 
 /* deployment_snapshot.c. `children` are those of the same snapshot, and are restored first. The

@@ -109,8 +109,8 @@ struct generation service_generation(const struct service_record *service)
     return (struct generation){service->revision, service->spec, service->lineage};
 }
 
-/* Where the packed item that begins at `at` ends: it has a tag of one byte, its size as a varint,
- * and that many bytes. Beyond the history if there is none. */
+/* The end offset of the packed item at `at`. An item is a one-byte tag, its size as a varint, and
+ * that many bytes. The result is beyond the history if there is no item. */
 static size_t item_end(const struct history *history, size_t at)
 {
     size_t size = 0;

@@ -7,13 +7,14 @@
 #include "model/spec/artifact.h"
 #include "raft_fsm/services/services.h"
 
-/* A blob that a history names, and its newest generation that does. */
+/* A blob that a history refers to, and the newest generation that refers to it. */
 struct history_blob {
     uint64_t generation;
     char sum[SHA256_DIGITS + 1];
 };
 
-/* A packed Brood__History. Immutable, and meaningful only with the spec that it leads back from. */
+/* A packed Brood__History. Immutable, and meaningful only together with the spec that follows
+ * it. */
 struct history {
     gatomicrefcount references;
     uint32_t size;

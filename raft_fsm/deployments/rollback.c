@@ -1,5 +1,5 @@
-/* rollback.c — a rollback of something that has ended is a new deployment, whose targets are
- * earlier specs. It can be taken back in turn. */
+/* rollback.c — rolling back an ended deployment creates a new deployment whose targets are earlier
+ * specs. That deployment can itself be rolled back. */
 #include "base/message.h"
 #include "model/limits.h"
 #include "raft_fsm/deployments/rollout.h"
@@ -60,7 +60,7 @@ static void return_to(const struct state *state, struct change *change, const st
     change->returns_to = number;
 }
 
-/* A count that was changed since stays. */
+/* A count that was changed later is kept. */
 static void undo_change(struct returning *returning, const struct change *undone)
 {
     if (change_is_irreversible(undone)) return;
@@ -70,7 +70,7 @@ static void undo_change(struct returning *returning, const struct change *undone
     return_to(returning->state, change, undone->target, undone->before, undone->revision_before);
 }
 
-/* Something else may have taken a name since, and would get no step. */
+/* Another object may have taken one of the names since, and would get no step. */
 static bool check_names(const struct state *state, const struct change *change, struct fault *fault)
 {
     if (change->before == NULL && (!check_name_free(state, change->name, "", fault) ||
@@ -82,8 +82,8 @@ static bool check_names(const struct state *state, const struct change *change, 
                                            &(struct replica_plan){.field = ""}, fault);
 }
 
-/* An ended deployment keeps neither blobs nor supervisors. It is better to refuse than to take back
- * only a part of it. */
+/* An ended deployment does not keep its blobs or supervisors alive. Rejecting the rollback is
+ * better than doing only a part of it. */
 static bool check_target(const struct state *state, const struct change *change,
                          struct fault *fault)
 {
@@ -220,7 +220,7 @@ struct later {
     const Brood__Deployment *head;
 };
 
-/* Newest first, so what the oldest of them found in place decides. */
+/* Called newest first, so the result is the state before the oldest of these deployments. */
 static bool undo_later(const struct deployment *deployment, void *data)
 {
     const struct later *later = data;

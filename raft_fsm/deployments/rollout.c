@@ -20,7 +20,7 @@ void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__S
     deployment_edit(state, step->change->deployment)->changed = true;
 }
 
-/* Does it count against the release that the step's child has exited with success? */
+/* Whether a successful exit of the step's child counts as a failure of the release. */
 static bool has_quit(const struct state *state, const struct step *step,
                      const struct child_record *child)
 {
@@ -48,7 +48,7 @@ static void step_skip(struct state *state, struct step *step)
     step_enter(state, step, STEP(SKIPPED));
 }
 
-/* `child` is the one whose output may say more, or NULL. */
+/* `child` is the child whose output may explain the failure, or NULL. */
 static void step_fail(struct state *state, struct step *step, const struct child_record *child,
                       const char *reason)
 {
@@ -85,8 +85,8 @@ static void step_pass(struct state *state, struct step *step)
 
 /* ------------------------------------------------------------------ judging */
 
-/* How it ended. While it starts again, its agent reports that; once it runs, only its last exit
- * is known. For g_free. */
+/* Describes the child's failure. While the child is restarting, its agent reports the cause; once
+ * it runs again, only its last exit is known. For g_free. */
 static char *failure_of(const struct state *state, const struct child_record *child)
 {
     if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
@@ -105,7 +105,7 @@ static char *failure_of(const struct state *state, const struct child_record *ch
     return g_strdup_printf("exited with code %d", child->exit_code);
 }
 
-/* A rollback cannot put the files back, but the process still has what it had read before. */
+/* A rollback cannot restore the files, but the process still uses what it read earlier. */
 static bool reload_has_failed(const struct step *step, const struct child_record *child)
 {
     const Brood__Deployment *head = step->change->deployment->head;
@@ -270,7 +270,7 @@ static void step_begin(struct state *state, struct step *step)
     }
 }
 
-/* The step's child, if it runs on although its node has the new artifacts; or NULL. */
+/* The step's child, if it is still running although its node has the new artifacts; or NULL. */
 static const struct child_record *fetched_child(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
@@ -298,8 +298,8 @@ static void note_block(struct state *state, struct deployment *deployment,
     deployment->changed = true;
 }
 
-/* Children that are down go first: replacing them costs nothing, and the others wait for them. So
- * do those that are up between two crashes. */
+/* Children that are down go first: replacing them costs nothing, and the others wait for them. The
+ * same applies to children that are only up between two crashes. */
 static void begin_steps(struct state *state, struct deployment *deployment, struct pacer *pacer)
 {
     uint32_t made = state->made;
@@ -375,7 +375,8 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
         remove_surge_replica(state, step);
-        /* Its node says so again, and prefetch_apply_status decides who may stop it. */
+        /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
+         * child. */
         if (fetched_child(state, step) != NULL) prefetch_retry(state, fetched_child(state, step));
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
@@ -433,8 +434,8 @@ static void succeed(struct state *state, struct deployment *deployment)
     deployment_enter(state, deployment_edit(state, undone), DEPLOYMENT(ROLLED_BACK), reason);
 }
 
-/* All that is left are children that have their target, and cannot run anywhere. That is not the
- * fault of the release, so it stays. But it is no success either. */
+/* The only remaining children have their target but cannot run on any node. The release is not at
+ * fault, so it is not rolled back, but it does not count as a success either. */
 static void end_stranded(struct state *state, struct deployment *deployment)
 {
     for (size_t i = 0; i < deployment->step_count; i++) {
@@ -471,7 +472,7 @@ static bool keeps_token(struct state *state, struct deployment *deployment, cons
     return false;
 }
 
-/* Begins the steps that may, and decides what it means if none can. */
+/* Begins the steps that are allowed to begin, and handles the case that none is. */
 static void pace(struct state *state, struct deployment *deployment)
 {
     const size_t *counts = deployment->by_state;
@@ -492,7 +493,7 @@ static void pace(struct state *state, struct deployment *deployment)
     pacer_close(&pacer);
 }
 
-/* A rollback that fails stops where it is: going on would take down what still works. */
+/* A rollback that fails stops immediately: continuing would take down what still works. */
 static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
 {
     const Brood__Deployment *head = deployment->head;

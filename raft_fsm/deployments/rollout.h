@@ -1,5 +1,5 @@
-/* rollout.h — what the files on deployments share. A deployment, change or step that is not const
- * belongs to a draft, or comes from deployment_edit. */
+/* rollout.h — declarations shared by the files in deployments/. A deployment, change or step that
+ * is not const belongs to a draft, or comes from deployment_edit. */
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_ROLLOUT_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_ROLLOUT_H
 
@@ -14,10 +14,11 @@
 /* ---- deploy.c: how a deployment begins */
 /* Does it replace children a few at a time, instead of all at once? */
 bool manifest_is_gradual(const Brood__ApplyManifest *command);
-/* A manifest that prunes says all that there should be. Does it supersede this active deployment,
- * which may be about to create more, even if the two have no name in common? */
+/* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
+ * active deployment, which may be about to create more, even if the two have no name in common. */
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
-/* Is there room for one more gradual deployment? One that supersedes `replaced` (or NULL) has. */
+/* Checks the limit on gradual deployments. Superseding the gradual deployment of `replaced` (which
+ * may be NULL) is always allowed. */
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault);
 /* Before any child is changed: sets result->deployment to the one that carries out result->plan.
@@ -26,11 +27,11 @@ void deployment_of_manifest(struct state *state, const Brood__ApplyManifest *com
                             struct apply_result *result);
 /* The policy of a deployment whose manifest has no `update`: all at once, and only watched. */
 Brood__UpdatePolicy plain_update_policy(void);
-/* An empty draft for the command under way, with a copy of `update`. `pace` may be NULL. */
+/* An empty draft for the current command, with a copy of `update`. `pace` may be NULL. */
 struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
                                     const Brood__UpdatePolicy *update, const Brood__Pace *pace);
 void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace);
-/* From now on it acts for the token of the command under way, or for none. */
+/* Makes the deployment act for the token of the current command, or for no token. */
 void deployment_set_token(const struct state *state, struct deployment *deployment);
 /* Sets in a change of a draft what a rollback returns to: the last generation that ran well, or the
  * newest one if none did. */
@@ -52,14 +53,14 @@ void change_derive_steps(const struct state *state, struct change *change, bool 
  * their state. */
 void change_amend(struct state *state, struct change *change, const struct spec *target,
                   int32_t count);
-/* Makes each change of an active deployment, other than a job, lead back to its `before`. */
+/* Reverses each change of an active deployment, except for jobs, so that its target is `before`. */
 void deployment_reverse(struct state *state, struct deployment *deployment);
 
 /* ---- rollback.c: drafts that return to earlier specs. NULL and a fault if that is refused. */
-/* Takes back an ended deployment. */
+/* Rolls back an ended deployment. */
 struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
                                           const Brood__Pace *pace, struct fault *fault);
-/* Takes back everything that its owner has deployed to its supervisor after an ended deployment. */
+/* Rolls back everything that its owner has deployed to its supervisor after an ended deployment. */
 struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
                                           const Brood__Pace *pace, struct fault *fault);
 /* Returns a service or child to an earlier generation: ServiceRequest ROLLBACK. */
@@ -74,12 +75,14 @@ bool check_deployment_request(const struct state *state, const Brood__Deployment
                               struct apply_result *result);
 void apply_deployment_request(struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result);
-/* Reverses an active deployment at that pace (or NULL). One that `returns_already` goes on. */
+/* Reverses an active deployment at that pace (or NULL). With `returns_already`, it just
+ * continues. */
 void deployment_roll_back(struct state *state, struct deployment *deployment,
                           const Brood__Pace *pace, bool returns_already);
-/* After a recovery: what the older copy was rolling out may have been taken back since. */
+/* Called after a recovery, because the rollouts in the older copy may have been rolled back
+ * since. */
 void deployments_pause_all(struct state *state);
-/* Has the active deployments of this token advanced after the command, which pauses them. */
+/* Marks this token's active deployments to be advanced after the command, which pauses them. */
 void deployments_note_revocation(struct state *state, const char *token);
 
 /* ---- rollout.c: the steps */
@@ -109,7 +112,7 @@ struct pacer {
     size_t busy;           /* steps that count for max_parallel */
     size_t open;           /* steps that have not ended, other than deletions and stranded ones */
     bool moving;           /* some step has begun and not ended, other than a stranded one */
-    bool failed;           /* some step has */
+    bool failed;           /* some step has failed */
     bool needs_promotion;  /* a step waits because its service has enough canaries */
     char *reason;          /* why the first blocked step waits; NULL: none is blocked */
     uint64_t blocked_by;   /* the same as a hash: see struct deployment */
@@ -119,8 +122,8 @@ void pacer_open(struct pacer *pacer, const struct state *state,
                 const struct deployment *deployment);
 /* After PACER_GO the caller must begin the step. */
 enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step);
-/* The part of that which protects the service, for a step that has begun and not stopped its child
- * yet. */
+/* The part of pacer_may_begin that protects availability, for a step that has begun but has not
+ * stopped its child yet. */
 enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child);
 void pacer_close(struct pacer *pacer);

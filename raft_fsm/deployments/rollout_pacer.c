@@ -10,7 +10,7 @@
 
 enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_RUN_ENDS, UNTIL_GONE, UNTIL_HEARD };
 
-/* What `after` says of a change. */
+/* The result of evaluating a change's `after`. */
 struct order_decision {
     enum pacer_decision decision;
     enum until until;
@@ -21,7 +21,7 @@ struct order_decision {
 struct tally {
     size_t replacing; /* creations and updates that have not ended, other than stranded ones */
     size_t canaries;  /* children that have been given the target, and should run it */
-    bool has_failed;  /* a replica that is to stay has */
+    bool has_failed;  /* a replica that will remain has failed */
     bool disrupts;    /* it replaces processes */
     bool is_ordered;  /* `order` has been worked out */
     struct order_decision order;
@@ -62,14 +62,14 @@ static bool is_on_lost_node(const struct state *state, const struct child_record
     return child->node != NULL && node_is_gone(state_node(state, child->node));
 }
 
-/* Is it unable to run, and is that no fault of its spec? */
+/* Whether the child is unable to run for a reason other than its spec. */
 static bool is_stranded(const struct state *state, const struct child_record *child)
 {
     return is_on_lost_node(state, child) || (child->no_node_fits && child->has_run);
 }
 
-/* A replica for which there was no node may take the place of one that is being replaced. So it is
- * their number that counts, and not which they are. */
+/* A replica that had no node may take the place of one that is being replaced. So only the number
+ * of stranded replicas matters, not their identity. */
 static void find_stranded(struct pacer *pacer, const struct change *change)
 {
     size_t allowance = 0;
@@ -151,10 +151,10 @@ static bool is_held(const struct pacer *pacer, const struct step *step)
 
 /* -------------------------------------------------------------------- peers */
 
-/* Nothing waits for a child that is to be deleted, or for one whose failure `on_failure: continue`
- * has accepted. Nor, when nothing else moves, for one that `after` holds back: the two would wait
- * for each other. A rollback may stop the last replica that serves, because that serves the release
- * which is to go. */
+/* The rollout does not wait for a child that is to be deleted, or whose failure `on_failure:
+ * continue` has accepted. When no other step is in progress, it does not wait for a child that
+ * `after` blocks either, because the two would wait for each other. A rollback may stop the last
+ * serving replica, because that replica runs the release that is being removed. */
 static enum absence judge_absence(const struct child_record *peer, void *data)
 {
     const struct pacer *pacer = data;
@@ -313,8 +313,8 @@ enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
                : decision;
 }
 
-/* What is pruned goes last, when all that replaces it works. A surplus replica waits only for its
- * own service, even in an apply without `update`. */
+/* Pruned objects are deleted last, once their replacements work. A surplus replica waits only for
+ * its own service, even in an apply without `update`. */
 static enum pacer_decision may_delete(struct pacer *pacer, const struct step *step,
                                       const struct child_record *child)
 {

@@ -1,5 +1,5 @@
-/* steps.c — derives the steps of a change by comparing the children that it calls for with those
- * that exist. A rollback or an amendment derives them again, so it covers whatever has happened. */
+/* steps.c — derives the steps of a change by comparing the children that it requires with those
+ * that exist. A rollback or an amendment derives them again, and so accounts for any progress. */
 #include "base/message.h"
 #include "model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
@@ -40,8 +40,8 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
     return derivation->disrupts;
 }
 
-/* Applying a broken release again must not succeed. But a rollout is not failed by a child that it
- * leaves alone and that once worked. */
+/* Reapplying a broken release must not succeed. But an unchanged child that once worked does not
+ * fail a rollout. */
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
 {
     const struct deployment *deployment = derivation->change->deployment;
@@ -88,7 +88,8 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     return child->prefetch != NULL || needs_watching(derivation, child);
 }
 
-/* An apply without `update` changes a child that is no replica itself, before the first step. */
+/* An apply without `update` changes a child that is not a replica directly, before the first
+ * step. */
 static bool begins_at_once(const struct change *change, const struct step *step)
 {
     const struct deployment *deployment = change->deployment;
@@ -135,7 +136,7 @@ static void append_new(struct derivation *derivation, struct step *step, const s
     append(derivation, step);
 }
 
-/* Is the name somebody else's, now or as soon as another deployment gets to it? */
+/* Whether the name belongs to another object, now or once another deployment reaches it. */
 static bool is_foreign(const struct derivation *derivation, const char *name,
                        const struct child_record *child)
 {
@@ -333,8 +334,8 @@ static void reverse_change(struct replacement *replacement, struct change *chang
     const Brood__Deployment *head = change->deployment->head;
     struct spec_return request = {change->name, change->target, change->before,
                                   change->revision_before, .failed = 0};
-    /* A service's secret that joined the rollout may be what broke it. A child's own was written
-     * by a PUT, which has been acknowledged. */
+    /* A service's secret that was added to the rollout may have caused the failure. A child's own
+     * secret was written by a PUT, which has been acknowledged. */
     if (head->n_failing > 0 && change->target != NULL && change->target->service != NULL)
         request.failed = head->create_index;
     struct spec *target =

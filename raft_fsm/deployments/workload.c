@@ -70,7 +70,8 @@ static bool has_run_long(const struct state *state, const struct child_record *c
            MAX(child->started_at_ms, child->lineage.at_ms) + LONG_RUN_MS < state->at_ms;
 }
 
-/* Whether the spec of a scheduled job has run well, by its runs; `presumed` if they do not tell. */
+/* Whether the spec of a scheduled job has run well, judging by its runs; `presumed` if they are
+ * inconclusive. */
 static bool judge_by_runs(const struct child_record *job, bool presumed)
 {
     /* Unless the kept runs say otherwise, a success after the change was one of this spec. */
@@ -107,7 +108,7 @@ bool child_ran_well(const struct state *state, const struct child_record *child)
     return service->lineage.ran_well && spec_equal(child->spec, service->spec);
 }
 
-/* It is no change of the object, so modify_index stays. */
+/* This does not change the object, so modify_index is kept. */
 void workload_record_good_run(struct state *state, const char *name, const struct spec *spec)
 {
     const struct service_record *service = state_service(state, name);

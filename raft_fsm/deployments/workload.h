@@ -29,7 +29,7 @@ GPtrArray *workload_children(const struct state *state, const char *name);
 bool workload_check_keeps_data(const struct state *state, const char *name, bool is_service,
                                int32_t count, const char *field, struct fault *fault);
 
-/* Has the newest generation run well, or is there a process that shows it now? */
+/* Whether the newest generation is recorded as having run well, or a current process proves it. */
 bool workload_ran_well(const struct state *state, const struct workload *workload);
 /* Is it recorded that the child's spec has run well? */
 bool child_ran_well(const struct state *state, const struct child_record *child);
@@ -48,13 +48,13 @@ struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *fro
 /* A return of a service or child to an earlier spec. */
 struct spec_return {
     const char *name;
-    const struct spec *undone; /* what is taken back; may be NULL */
+    const struct spec *undone; /* the spec that is rolled back; may be NULL */
     const struct spec *spec;   /* what it returns to */
     uint64_t number;           /* the generation that `spec` was */
-    uint64_t failed; /* a deployment whose secrets are taken back too, because it failed; or 0 */
+    uint64_t failed;           /* a failed deployment whose secrets are rolled back too; or 0 */
 };
-/* What should run after it: `spec` with the secrets that were changed on their own since. But if
- * nothing else has changed since, the secrets are what is taken back. A new reference. */
+/* The spec to run after the rollback: `spec`, plus the secrets that were changed separately since.
+ * If only secrets have changed since, they are rolled back instead. Returns a new reference. */
 struct spec *workload_return_spec(const struct state *state, const struct spec_return *request);
 
 #endif

@@ -4,7 +4,7 @@
 /* The replicas of one service, or the members of one group. */
 struct peers {
     size_t serving, missed, stranded;
-    char awaited[LIMIT_NAME_SIZE + 1]; /* one that is missed; or else one that is stranded */
+    char awaited[LIMIT_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
 };
 
 struct census {
@@ -62,7 +62,7 @@ static struct peers *peers_of(struct budget *budget, const char *name, bool is_s
     return census.peers;
 }
 
-/* A surplus replica is not missed afterwards, but it may be serving in the place of one that is. */
+/* A surplus replica is not needed afterwards, but it may be serving in place of a missing one. */
 static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool surplus)
 {
     if (peers->missed + !surplus > max_unavailable) return false;
@@ -79,7 +79,7 @@ const char *budget_take(struct budget *budget, const struct child_record *child,
         g_ptr_array_add(sets, peers_of(budget, child->spec->service, true));
     for (guint i = 0; i < groups->len; i++)
         g_ptr_array_add(sets, peers_of(budget, groups->pdata[i], false));
-    /* Whoever lowers a count has decided that the groups can do with fewer members. */
+    /* Lowering a count implies that the groups may have fewer members. */
     bool surplus = is_surplus(budget->state, child);
     for (guint i = 0; i < (surplus ? 1 : sets->len); i++) {
         const struct peers *peers = sets->pdata[i];

@@ -7,7 +7,7 @@
 
 #include "raft_fsm/services/services.h"
 
-/* What a peer that should serve, and does not, means to the one who asks. */
+/* How the caller treats a peer that should be serving but is not. */
 enum absence {
     ABSENCE_COUNTS,   /* it uses up a place of the budget */
     ABSENCE_IGNORED,  /* nothing waits for it */

@@ -65,7 +65,7 @@ static void create_replica(struct state *state, const struct service_record *ser
 
 /* A running deployment creates replicas in its own order, and removes those that a new constraint
  * excludes. But a node does not wait for a promotion or a paused deployment: it gets the previous
- * revision meanwhile. Nor does a replica wait whose node is gone or drained. */
+ * revision meanwhile. A replica whose node is gone or drained does not wait either. */
 static void review_during_deployment(struct state *state, const struct service_record *service,
                                      const char *node_name, const struct child_record *replica)
 {
@@ -79,7 +79,7 @@ static void review_during_deployment(struct state *state, const struct service_r
     state->deployments->acting = head->create_index;
     if (replica != NULL && !keeps) {
         child_remove(state, replica);
-        /* If that was a canary, another replica takes its part. */
+        /* If that replica was a canary, another replica replaces it as the canary. */
         if (head->awaits_promotion)
             deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
     } else if (replica == NULL && keeps && is_held && has_previous) {

@@ -94,7 +94,7 @@ void state_store_service(struct state *state, struct service_record *next, const
 {
     next->modify_index = state->revision;
     announce(state, next, type);
-    waiting_moves_touch(state->waiting_moves, next->name); /* its budget may be another */
+    waiting_moves_touch(state->waiting_moves, next->name); /* its budget may have changed */
     state_load_service(state, next);
 }
 

@@ -43,7 +43,7 @@ size_t state_service_count(const struct state *state);
  * with "SERVICE-"). */
 void state_each_replica(const struct state *state, const char *service, const char *after,
                         child_visitor visit, void *data);
-/* Is it a replica that the service's count has no place for? */
+/* Whether the child is a replica beyond the service's count. */
 bool replica_is_surplus(const struct state *state, const struct service_record *service,
                         const struct child_record *replica);
 /* Does its node run an earlier revision, or will it? */

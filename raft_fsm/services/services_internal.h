@@ -23,7 +23,7 @@ void state_store_service(struct state *state, struct service_record *next, const
 void state_load_service(struct state *state, struct service_record *service);
 void state_remove_service(struct state *state, const char *name);
 
-/* What a service is to be. All of it is borrowed. */
+/* The desired settings of a service. All fields are borrowed. */
 struct service_settings {
     struct spec *spec;
     int32_t count;

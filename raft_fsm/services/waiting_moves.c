@@ -4,9 +4,9 @@
 #include "raft_fsm/runs.h"
 #include "raft_fsm/state_internal.h"
 
-/* For the leader's tick, the commit, and the way to the agent. */
+/* Allows for the leader's tick, the commit, and delivery to the agent. */
 #define DUE_MARGIN_MS 1000
-/* Is reserved for a child that may take for ever to stop, as when its node shuts down. */
+/* The time allowed for a child with no stop timeout, as when its node shuts down. */
 #define UNLIMITED_STOP_MS (10 * 60 * 1000)
 
 /* A service and a group of the same name share their entry, which at worst causes a review that

@@ -24,8 +24,8 @@ struct snapshot_file_contents {
     const uint8_t *records;                  /* for snapshot_restore; within what was read */
     size_t size;
 };
-/* Errors say what is wrong with the file: it is not a snapshot, it is of another format, it was
- * cut, or its content does not fit its checksum. */
+/* The error says what is wrong with the file: it is not a snapshot, has another format, is
+ * truncated, or does not match its checksum. */
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
                         GError **error);
 
